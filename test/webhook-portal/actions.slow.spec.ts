@@ -1,7 +1,8 @@
 import { DataSource } from 'typeorm';
 import { useApp } from '../support/fixture';
-import { gate, until } from '../support/until';
+import { until } from '../support/until';
 import { type Customer, idsAt, type SenderApp } from '../support/webhooks/sender-app';
+import { settled } from './support/incidents';
 import { verified } from './support/journeys';
 import { open, type Seen, startWithPortal } from '../support/webhooks/portal-visitor';
 
@@ -13,69 +14,6 @@ beforeAll(async () => {
 });
 
 const pageOf = (customer: Customer, rest = '') => open(sender, customer, `endpoints/${customer.id}${rest}`);
-
-/** Reloads as the browser would. */
-const settled = (page: Seen): Promise<Seen> =>
-  until('the page has its result', async () => {
-    const now = await page.reload();
-    return !now.reloads && now;
-  });
-
-describe('after an outage', () => {
-  /** Messages that failed once and wait for an hour. */
-  async function missing(count: number): Promise<Customer> {
-    const customer = await sender.customer();
-    customer.receiver.answer(() => 500);
-    await sender.publish(customer.tenant, 'order.paid', count);
-    await until('it is failing', async () => (await customer.own.endpoint(customer.id)).condition.label === 'failing');
-    // The queue may hold back the rest.
-    await database.query(
-      `UPDATE deliveries.deliveries SET due_at = now() + interval '10 hours' WHERE lane = $1 AND lease_expires_at IS NULL`,
-      [customer.id],
-    );
-    await until('none is in flight', async () => {
-      const inFlight = 'SELECT 1 FROM deliveries.deliveries WHERE lane = $1 AND lease_expires_at IS NOT NULL';
-      return (await database.query(inFlight, [customer.id])).length === 0;
-    });
-    customer.receiver.arrivals.length = 0;
-    return customer;
-  }
-
-  it('one button sends the 53 waiting messages, with progress and the result', async () => {
-    const customer = await missing(53);
-    const { passed, open: answer } = gate();
-    customer.receiver.answer(() => (customer.receiver.arrivals.length > 20 ? passed.then(() => 204) : 204));
-    const before = await pageOf(customer);
-    expect(before.text).toContain('53 messages are waiting.');
-    const [sending] = await Promise.all([1, 2].map(() => before.press('Send the 53 waiting messages now')));
-    const halfway = await until('20 were accepted', async () => {
-      const now = await sending!.reload();
-      return now.text.includes('Sending 53 missed messages 20 accepted, 33 not sent yet') && now;
-    });
-    expect(halfway.reloads).toBe(true);
-    expect(halfway.html).toContain('<progress max="53" value="20"');
-    answer();
-    const { text } = await settled(halfway);
-    expect(text).toContain('All 53 missed messages were accepted.');
-    expect(text).not.toContain('are waiting');
-    expect(idsAt(customer.receiver)).toHaveLength(53);
-  });
-
-  it('the result names what was not accepted, and offers it again', async () => {
-    const customer = await missing(4);
-    customer.receiver.answer(({ body }) => (body.includes('"n":3') ? 400 : 204));
-    const { text } = await settled(await (await pageOf(customer)).press('Send the 4 waiting messages now'));
-    expect(text).toMatch(/Not all missed messages were accepted\..* 3 accepted, 1 failed Answered 400/);
-    expect(text).toContain('Send the waiting message now');
-  });
-
-  it('the result says that the endpoint still fails', async () => {
-    const customer = await missing(30);
-    const { text } = await settled(await (await pageOf(customer)).press('Send the 30 waiting messages now'));
-    expect(text).toMatch(/Sending has stopped .* 0 accepted, \d+ failed, \d+ not sent yet Answered 500/);
-    expect(text).toMatch(/When your endpoint accepts messages again, send the rest\..* Send the \d+ waiting/);
-  });
-});
 
 describe('a double click', () => {
   const twice = (page: Seen, label: string, fields?: Record<string, string>) =>
@@ -99,21 +37,6 @@ describe('a double click', () => {
     const arrival = await until('it arrived', () => customer.receiver.arrivals[0]);
     expect(arrival.headers['webhook-signature']!.split(' ')).toHaveLength(2);
     expect(verified(second.value('secret'), arrival)).toBeDefined();
-  });
-
-  it('resends the failed messages of a time span once', async () => {
-    const customer = await sender.customer();
-    const { own, id, tenant, receiver } = customer;
-    await own.disable(id);
-    const ids = await sender.publish(tenant, 'order.paid', 3);
-    await until('they have failed', async () => (await own.endpoint(id)).condition.failed === 3);
-    const enabled = await (await pageOf(customer)).press('Enable');
-    expect(enabled.text).toContain('3 messages have failed.');
-    const pages = await twice(await enabled.follow('Choose a time span'), 'Resend 3 messages');
-    expect(pages.map(({ status }) => status)).toEqual([200, 200]);
-    expect((await settled(pages[1])).text).toContain('3 messages were queued again.');
-    await until('all have arrived', () => receiver.arrivals.length >= 3);
-    expect(idsAt(receiver).sort()).toEqual(ids);
   });
 
   it('tests once, resends once, and removes without an error', async () => {

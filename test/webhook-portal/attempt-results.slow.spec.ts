@@ -239,7 +239,7 @@ describe('the search', () => {
   });
 
   it('says what it takes if it finds nothing, and finds nothing of other customers', async () => {
-    expect((await search('ord')).text).toContain('No message matches. Enter a whole subject');
+    expect((await search('invoice')).text).toContain('No message matches. Enter a whole subject');
     expect((await search('order.refund')).text).toContain('Did you mean order.refunded?');
     expect((await search(id, 'stranger')).rows('Messages')).toEqual([]);
   });
@@ -247,14 +247,14 @@ describe('the search', () => {
   it('exports all pages of what it found as CSV, also for visitors who may only look', async () => {
     const all = await open(sender, { tenant: customer.tenant, rights: 'look' }, 'messages?type=order.paid');
     expect(all.rows('Messages')).toHaveLength(50);
-    const file = await all.follow('Export CSV');
+    const file = await all.click('Export CSV');
     expect(Object.fromEntries(file.headers)).toMatchObject({
       'content-type': expect.stringContaining('text/csv'),
       'content-disposition': expect.stringContaining('attachment'),
       'cache-control': 'no-store',
     });
     expect(file.html.match(/msg_\w+/g)).toHaveLength(60);
-    const { html } = await (await search('refund/7')).follow('Export CSV');
+    const { html } = await (await search('refund/7')).click('Export CSV');
     expect(html).toContain('ord 1&2');
     expect(html).not.toMatch(/,"?=/);
   });

@@ -104,9 +104,7 @@ describe('addresses and filters', () => {
     });
   });
 
-  it('cover 24 hours by default, and warn of at most three unknown parameters', async () => {
-    expect((await visit(`endpoints/${id}/resend?until=2026-12-26T10:00`)).value('from')).toBe('2026-12-25T10:00');
-    expect((await visit(`endpoints/${id}/resend?since=2020-12-26`)).value('from')).toBe('2020-12-26T00:00');
+  it('warn of at most three unknown parameters', async () => {
     const { text } = await visit('messages?zone=UTC&a&b&c&d');
     expect(text.match(/(?<=unknown parameter )\w+/g)).toEqual(['a', 'b', 'c']);
   });
@@ -121,7 +119,7 @@ describe('addresses and filters', () => {
     expect((await visit(`messages?endpoint=${id.toUpperCase()}`)).rows('Messages')).toHaveLength(1);
   });
 
-  it.each(['type=Order.Paid', 'type=&state=&day=&before=', 'state=Pending', 'q=order.paid', 'utm_source=slack'])(
+  it.each(['type=Order.Paid', 'type=&state=&from=&before=', 'state=Pending', 'q=order.paid', 'utm_source=slack'])(
     'find the message with %s',
     async (query) => {
       const page = await visit(`messages?${query}`);
@@ -134,8 +132,8 @@ describe('addresses and filters', () => {
     ['type=order.payed', 200, 'Did you mean order.paid?'],
     ['state=faild', 400, 'There is no faild to choose. Did you mean failed?'],
     ['serch=ord_1', 200, 'unknown parameter serch, which was ignored. Did you mean search?'],
-    ['day=2026-02-31', 400, 'that month has 28 days'],
-    ['day=0026-12-26', 400, 'must have the whole year'],
+    ['from=2026-02-31', 400, 'that month has 28 days'],
+    ['until=0026-12-26', 400, 'must have the whole year'],
     ['endpoint=nope', 400, 'There is no nope to choose.'],
     [`type=${'x'.repeat(128)}`, 200, 'No message matches.'],
     [`type=${'x'.repeat(129)}`, 400, 'to choose.'],
@@ -158,7 +156,7 @@ describe('addresses and filters', () => {
     ['2020-12-26 01:33 UTC', '2020-12-26T02:33'],
     ['2020-12-26 01:33:07.123456+00', '2020-12-26T02:33'],
   ])('read the time %s in the visitor’s zone', async (from, shown) => {
-    const page = await visit(`endpoints/${id}/resend?from=${encodeURIComponent(from)}`);
+    const page = await visit(`endpoints/${id}/missed?from=${encodeURIComponent(from)}`);
     expect([page.status, page.value('from')]).toEqual([200, shown]);
   });
 
@@ -167,7 +165,7 @@ describe('addresses and filters', () => {
     ['0026-12-26T10:00', 'from', 'must have the whole year'],
     ['2026-12-27T10:00', 'until', 'It must be later than From.'],
   ])('keep the time %s in its field, and name the cause', async (from, name, cause) => {
-    const page = await visit(`endpoints/${id}/resend?from=${from}&until=2026-12-26T10:00`);
+    const page = await visit(`endpoints/${id}/missed?from=${from}&until=2026-12-26T10:00`);
     expect([page.status, page.value('from'), page.value('until')]).toEqual([400, from, '2026-12-26T10:00']);
     expect(page.error(name)).toContain(cause);
   });
@@ -186,16 +184,16 @@ describe('addresses and filters', () => {
       'x'.repeat(3_000),
     ];
     const pages = {
-      messages: ['search', 'type', 'endpoint', 'state', 'day', 'before'],
-      'messages.csv': ['search', 'day'],
+      messages: ['search', 'type', 'endpoint', 'state', 'from', 'until', 'before'],
+      'messages.csv': ['search', 'from'],
       endpoints: ['after'],
       'endpoints/new': ['type'],
       [`endpoints/${id}`]: ['period', 'before', 'sent', 'failed'],
-      [`endpoints/${id}/resend`]: ['from', 'until'],
+      [`endpoints/${id}/missed`]: ['from', 'until', 'state', 'before'],
       [`messages/${message}`]: ['pending'],
     };
-    // CI sends NUL to each parameter, and all values to one text, one day, one time and one cursor.
-    const getsAllInCi = /^messages (search|day|before)$|resend from$/;
+    // CI sends NUL to each parameter, and all values to one text, one time and one cursor.
+    const getsAllInCi = /^messages (search|before)$|missed from$/;
     const garbageFor = (parameter: string) => (getsAllInCi.test(parameter) ? garbage : firstInCi(garbage));
     const paths = Object.entries(pages).flatMap(([path, names]) =>
       names.flatMap((name) => garbageFor(`${path} ${name}`).map((value) => `${path}?${name}=${value}`)),
@@ -210,8 +208,11 @@ describe('addresses and filters', () => {
       endpoints: ['id', 'once', 'url', 'description', 'headers', 'perSecond', 'secret'],
       'endpoints/:id/test': ['type', 'once'],
       'endpoints/:id/rotate': ['replaces', 'old', 'once'],
-      'endpoints/:id/recover': ['once'],
-      'endpoints/:id/resend': ['from', 'asOf'],
+      'endpoints/:id': ['shown', 'headers'],
+      'endpoints/:id/enable': ['message'],
+      'endpoints/:id/revoke': ['current'],
+      'endpoints/:id/recover': ['once', 'from', 'state', 'listed', 'asOf'],
+      'endpoints/:id/stop': ['startedAt'],
       'messages/:message/resend': ['endpoint'],
       'messages/:message/skip': ['endpoint'],
     };

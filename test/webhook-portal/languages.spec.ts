@@ -1,3 +1,5 @@
+import { join } from 'node:path';
+import { checkout, lastRelease } from '../support/releases/checkout';
 import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import type { SenderApp } from '../support/webhooks/sender-app';
@@ -8,7 +10,15 @@ import { open, startWithPortal } from '../support/webhooks/portal-visitor';
 const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
+/** Every text of the last release with all its placeholders, as a complete translation has them. */
+const { english: releasedTexts } = require(join(checkout(lastRelease), 'libs/webhook-portal/src/texts/english'));
+const marked = (text: unknown): unknown =>
+  typeof text === 'string'
+    ? `«${text}»`
+    : Object.fromEntries(Object.entries(text as object).map(([name, each]) => [name, marked(each)]));
+
 const texts = {
+  nl: marked(releasedTexts) as object,
   de: german,
   ar: arabic,
   zh: { endpoints: '端点' },
@@ -67,8 +77,20 @@ it('counts in English in the texts that a translation lacks, and isolates them o
   expect(await textIn('de')).toMatch(/Test senden.*1 message is waiting\./);
   const mixed = await textIn('ar');
   expect(mixed).toContain('رسالة واحدة قيد الانتظار.');
-  expect(mixed).toContain('\u2068Send the waiting message now\u2069');
+  expect(mixed).toContain('\u2068Send missed messages\u2069');
   expect(mixed).not.toContain('\\u206');
+});
+
+it('keeps a complete translation of the last release, and shows the newer texts in English', async () => {
+  const { tenant, id, own, publish } = await sender.customer();
+  await own.disable(id);
+  await publish();
+  await until('it failed', async () => (await own.endpoint(id)).condition.failed === 1);
+  await own.enable(id);
+  const { text } = await open(sender, { tenant, locale: 'nl' }, `endpoints/${id}/missed`);
+  expect(text).toMatch(
+    / Missed messages «From» «Until» .* Show .*«1 message has failed\.» «Send the missed message now»/,
+  );
 });
 
 it('refuses a name that is no language, and a misspelled text', async () => {

@@ -4,8 +4,7 @@ import { diagnosis } from '../../libs/webhook-portal/src/pages/causes';
 import { causeLines, conditionBadge, conditionNotice } from '../../libs/webhook-portal/src/pages/condition';
 import { subscribedTypes } from '../../libs/webhook-portal/src/pages/endpoints-page';
 import { blockingCard } from '../../libs/webhook-portal/src/pages/order';
-import { missedNotice, recoveryNotice, resendNotice } from '../../libs/webhook-portal/src/pages/recovery';
-import { resendPage } from '../../libs/webhook-portal/src/pages/resend-page';
+import { missedNotice, recoveryNotice } from '../../libs/webhook-portal/src/pages/recovery';
 import { typeFields } from '../../libs/webhook-portal/src/pages/type-fields';
 import type { View } from '../../libs/webhook-portal/src/pages/view';
 import { showMessage } from '../../libs/webhook-portal/src/serve/message-actions';
@@ -53,7 +52,7 @@ it.each([
   [{ label: 'behind', delayedBy: 'rate_limit' }, 'warn behind warn behindSince behindAtLimit'],
   [{ label: 'behind', delayedBy: 'sender' }, 'warn behind warn behindSince behindAtSender'],
   [{ label: 'unconfirmed' }, 'plain unconfirmed plain unconfirmedText'],
-  [{ label: 'working', waiting: 1, capped: true }, 'good working info missedMany waitingText sendAllMissed'],
+  [{ label: 'working', waiting: 1, capped: true }, 'good working info missedMany waitingText openMissed'],
 ])('explains an endpoint with the condition %j', (condition, expected) => {
   const own = endpoint(condition);
   expect(shown([conditionBadge(view, own), conditionNotice(view, own, false), missedNotice(view, own)])).toBe(expected);
@@ -69,20 +68,9 @@ it.each([
   expect(shown(notices)).toBe(`warn ${key} thenResend enable`);
 });
 
-it('shows the result of a recovery for an hour, and a stopped resend for a day', () => {
-  const recovery = (ms: number) => recoveryNotice(view, { count: 1, accepted: 1, endedAt: ago(ms) } as never);
-  const resend = (ms: number) => resendNotice(view, { state: 'stopped', left: 1, endedAt: ago(ms) } as never, false);
+it('shows the result of a recovery for an hour', () => {
+  const recovery = (ms: number) => recoveryNotice(view, 'e', { count: 1, accepted: 1, endedAt: ago(ms) } as never);
   expect([recovery(3_600_000), recovery(3_600_001)].map(shown)).toEqual(['good recovered', '']);
-  expect([resend(86_399_999), resend(86_400_000)].map(shown)).toEqual(['warn resendStopped', '']);
-});
-
-it('spreads a resend of more than 50 messages over ten minutes', () => {
-  const spread = (count: number) => {
-    const counted = { count, from: now, until: now, asOf: now };
-    const data = { endpoint: endpoint({}), input: {}, errors: {}, counted };
-    return /name="over" value="(\w+)"/.exec(markup(resendPage(view, data as never).body))![1];
-  };
-  expect([50, 51].map(spread)).toEqual(['0ms', '10m']);
 });
 
 it('reloads the page of a resent message for two minutes', async () => {

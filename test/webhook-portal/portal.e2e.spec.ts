@@ -30,7 +30,7 @@ describeInBrowser('the webhook portal, embedded in another site without third-pa
 
   // portal.long.spec.ts runs all journeys, at both widths, with and without scripts.
   it.each([
-    'finds an accepted message by type and day, and resends it with the same id',
+    'finds an accepted message by type and time, and resends it with the same id',
     'enables an endpoint after an outage of six days, and resends exactly what failed',
   ] as const)('a customer %s', async (name) => {
     await expect(stage.asCustomer({}, journeys[name])).resolves.toBeUndefined();
@@ -115,10 +115,10 @@ describeInBrowser('the webhook portal, embedded in another site without third-pa
       const page = await read(link);
       expect(page.text).toContain('127.0.0.1');
       expect(page.text).not.toMatch(/method="post"|Edit|Rotate/);
-      for (const path of ['disable', 'remove', 'rotate', 'revoke', 'recover', 'test']) {
+      for (const path of ['disable', 'remove', 'rotate', 'revoke', 'recover', 'stop', 'test']) {
         expect(await sendForm(`${link}/${path}`, '')).toMatchObject({ status: 403 });
       }
-      for (const path of [`${link}/edit`, `${link}/resend`, `${link}/rotate`, link.replace(endpoint.id, 'new')]) {
+      for (const path of [`${link}/edit`, `${link}/rotate`, link.replace(endpoint.id, 'new')]) {
         expect(await read(path)).toMatchObject({ status: 403 });
       }
       expect((await own.endpoint(endpoint.id)).status).toBe('enabled');
@@ -152,14 +152,10 @@ describeInBrowser('the webhook portal, embedded in another site without third-pa
     const { messageId } = await other.sendTest(endpoint.id);
     const own = await app.webhooks.of('umbrella').create({ url: receiver.url });
     const root = app.link({ tenant: 'umbrella', timeZone: 'UTC' }).replace(/endpoints$/, '');
-    const now = new Date().toISOString();
     const fields = {
       url: receiver.url,
       which: 'all',
       endpoint: own.endpoint.id,
-      from: now,
-      until: now,
-      asOf: now,
     };
     const form = new URLSearchParams(fields).toString();
     const routes = portalRoutes().filter(({ path }) => path.includes(':id'));

@@ -1,6 +1,8 @@
+import { readFileSync } from 'node:fs';
 import type { Frame } from 'playwright-core';
 import { gate, until } from '../support/until';
 import { addEndpoint, type Customer, visit } from './support/journeys';
+import { hoursAgo } from './support/incidents';
 import { PortalStage } from './support/portal-stage';
 import { answering } from '../support/webhooks/portal-visitor';
 import { describeInBrowser } from '../support/operators/browser';
@@ -129,6 +131,7 @@ describeInBrowser('a customer in the portal', () => {
       await portal.getByRole('link', { name: 'Edit' }).click();
       await portal.getByLabel('URL').fill(target);
       await portal.getByRole('button', { name: 'Save' }).click();
+      await portal.getByRole('link', { name: 'Send missed messages' }).click();
       await portal.getByRole('button', { name: /Send the 4\d missed messages now/ }).click();
 
       await notices.getByText(/All 4\d missed messages were accepted\./).waitFor();
@@ -167,6 +170,58 @@ describeInBrowser('a customer in the portal', () => {
       open();
       await portal.getByRole('row', { name: /Answered 204/ }).waitFor();
       expect(await portal.evaluate('document.activeElement.textContent')).toBe('Failed');
+    });
+  });
+
+  it('exports and sends by the values that were just typed', async () => {
+    await stage.asCustomer({ timezoneId: 'UTC' }, async (customer) => {
+      const { app, database, tenant, portal, receiver } = customer;
+      const own = app.webhooks.of(tenant);
+      const { endpoint } = await own.create({ url: receiver.url });
+      await own.disable(endpoint.id);
+      const [old, recent] = await publishAll(customer, [1, 2]);
+      await until('they have failed', async () => (await own.endpoint(endpoint.id)).condition.failed === 2);
+      await own.enable(endpoint.id);
+      await database.query(`UPDATE deliveries.deliveries SET settled_at = now() - interval '5 hours' WHERE id = $1`, [
+        old!.id!.slice('msg_'.length),
+      ]);
+
+      await visit(portal, 'Messages');
+      await portal.getByRole('searchbox').fill('ord_2');
+      const download = portal.page().waitForEvent('download');
+      await portal.getByText('Export CSV').click();
+      expect(readFileSync(await (await download).path(), 'utf8').match(/msg_\w+/g)).toEqual([recent!.id]);
+
+      await portal.goto(app.link({ tenant, endpoint: endpoint.id, timeZone: 'UTC' }));
+      await portal.getByRole('link', { name: 'Send missed messages' }).click();
+      await portal.getByLabel('From').fill(hoursAgo(1));
+      await portal.getByRole('button', { name: 'Send the 2 missed messages now' }).click();
+      await portal.getByText('Nothing was sent yet, because you have changed the selection.').waitFor();
+      await portal.getByRole('button', { name: 'Send the missed message now' }).click();
+      await portal.getByText('The missed message was accepted.').waitFor();
+      expect(receiver.arrivals.map(({ headers }) => headers['webhook-id'])).toEqual([recent!.id]);
+    });
+  });
+
+  it('saves a description in an older tab, and keeps what another tab has saved', async () => {
+    await stage.asCustomer({}, async ({ app, tenant, portal, receiver }) => {
+      const own = app.webhooks.of(tenant);
+      const { endpoint } = await own.create({ url: receiver.url });
+      const edit = `${app.link({ tenant, endpoint: endpoint.id, timeZone: 'UTC' })}/edit`;
+      await portal.goto(edit);
+      const other = await portal.page().context().newPage();
+      await other.goto(edit);
+      await other.getByLabel('URL').fill(`${receiver.url}/v2`);
+      await other.getByText('More', { exact: true }).click();
+      await other.getByLabel('Headers').fill('X-Api-Key: 1');
+      await other.getByRole('button', { name: 'Save' }).click();
+      await other.getByText('Headers: X-Api-Key').waitFor();
+
+      await portal.getByLabel('Description').fill('Warehouse');
+      await portal.getByRole('button', { name: 'Save' }).click();
+
+      await portal.getByRole('heading', { name: 'Warehouse' }).waitFor();
+      expect(await own.endpoint(endpoint.id)).toMatchObject({ url: `${receiver.url}/v2`, headerNames: ['X-Api-Key'] });
     });
   });
 

@@ -73,7 +73,7 @@ export class WebhooksFactory {
       events: seam.builtInEvents,
       publisher,
       resender: new Resender(tables, operations, publisher, lanes, turns),
-      failed: new FailedMessages(operations, store),
+      failed: new FailedMessages(tables.schema, operations, store),
       order: new MessageOrder(tables, operations, seam.builtInEvents),
       paces: new TenantPaces(tables, turns),
       turns,

@@ -46,7 +46,7 @@ const portalPages = ({ subject, message, endpoint }: Sample): Record<string, str
   'New endpoint': 'endpoints/new',
   Endpoint: `endpoints/${endpoint}`,
   'Edit an endpoint': `endpoints/${endpoint}/edit`,
-  Resend: `endpoints/${endpoint}/resend`,
+  'Missed messages': `endpoints/${endpoint}/missed`,
   'Rotate the secret': `endpoints/${endpoint}/rotate`,
   Messages: 'messages',
   Message: `messages/msg_${message.replaceAll('-', '')}`,

@@ -44,6 +44,26 @@ const textOf = (html: string): string =>
 
 type Fields = Record<string, string>;
 
+/** Reads an attribute of the first tag in some HTML. */
+function attributeOf(html: string, name: string): string | undefined {
+  const [, value] = new RegExp(`^[^>]*?\\s${name}="([^"]*)"`).exec(html) ?? [];
+  return value && decoded(value);
+}
+
+/** The values that a browser sends for an untouched form, if this button is clicked. */
+function shownValues(form: string, button: string): URLSearchParams {
+  const values = new URLSearchParams();
+  const controls = form.match(/<input[^>]*>|<select.*?<\/select>|<textarea.*?<\/textarea>/gs) ?? [];
+  for (const control of [...controls, button]) {
+    const name = attributeOf(control, 'name');
+    const isUnchecked = /type="(radio|checkbox)"/.test(control) && !/\schecked/.test(control);
+    if (name === undefined || isUnchecked) continue;
+    const [, inner] = /<option value="([^"]*)" selected/.exec(control) ?? />\n([^<]*)<\/textarea>/.exec(control) ?? [];
+    values.append(name, attributeOf(control, 'value') ?? decoded(inner ?? ''));
+  }
+  return values;
+}
+
 /** A page of the portal, as a browser without scripts has it. */
 export class Seen {
   private constructor(
@@ -99,6 +119,22 @@ export class Seen {
     const hidden = [...form!.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g)];
     const values = Object.fromEntries(hidden.map(([, name, value]) => [name!, decoded(value!)]));
     return Seen.at(new URL(action!, this.url), { method: 'POST', body: new URLSearchParams({ ...values, ...fields }) });
+  }
+
+  /** Types into the fields of the form with this button, and clicks it. The other fields keep what they show. */
+  click(label: string, typed: Record<string, string | string[]> = {}): Promise<Seen> {
+    const buttonOf = (form: string): string | undefined =>
+      form.match(/<button.*?<\/button\s*>/gs)?.find((each) => textOf(each) === label);
+    const form = this.html.match(/<form.*?<\/form>/gs)?.findLast(buttonOf) ?? this.lacks(label);
+    const button = buttonOf(form)!;
+    const values = shownValues(form, button);
+    for (const [name, value] of Object.entries(typed)) {
+      values.delete(name);
+      for (const each of [value].flat()) values.append(name, each);
+    }
+    const url = new URL(attributeOf(button, 'formaction') ?? attributeOf(form, 'action')!, this.url);
+    if (attributeOf(form, 'method') === 'post') return Seen.at(url, { method: 'POST', body: values });
+    return Seen.at(`${url.href}?${values.toString()}`);
   }
 
   reload(): Promise<Seen> {

@@ -42,7 +42,7 @@ export async function lookAround(stage: PortalStage, options: BrowserContextOpti
   await addWithMistake(page, look, good.url);
   const { working, failing, refusing, disabled, message } = await furnish(stage, tenant, good, rejecting, broken.url);
   const press = async (state: string, action: string): Promise<void> => {
-    await Promise.all([page.waitForEvent('load'), page.locator(`form[action$="/${action}"] button`).first().click()]);
+    await Promise.all([page.waitForEvent('load'), page.locator(`form[action$="/${action}"] button`).last().click()]);
     await look(state);
   };
   await open('endpoints', 'endpoints');
@@ -53,23 +53,32 @@ export async function lookAround(stage: PortalStage, options: BrowserContextOpti
   await open('endpoint-disabled', `endpoints/${disabled}`);
   await open('edit', `endpoints/${working}/edit`);
   await open('rotate', `endpoints/${working}/rotate`);
-  await open('resend', `endpoints/${failing}/resend`);
-  await open('resend-error', `endpoints/${failing}/resend?from=2026-02-31`);
-  await open('resend-disabled', `endpoints/${disabled}/resend`);
+  await open('missed', `endpoints/${failing}/missed?changed=1`);
+  await open('missed-error', `endpoints/${failing}/missed?from=2026-02-31`);
+  await open('missed-disabled', `endpoints/${disabled}/missed`);
+  await open('missed-none', `endpoints/${working}/missed`);
   await open('messages', 'messages');
   await open('messages-none', 'messages?search=order.payed');
-  await open('messages-error', 'messages?state=faild&day=2026-02-31');
+  await open('messages-error', 'messages?state=faild&from=2026-02-31');
   await open('message', `messages/${message}`);
   const { passed, open: answer } = gate();
   rejecting.answer(() => passed.then(() => 204));
-  await page.goto(`${root}endpoints/${refusing}`);
+  await page.goto(`${root}endpoints/${refusing}/missed`);
   await press('endpoint-recovering', 'recover');
   answer();
   await page.locator('.notice.good').waitFor();
   await look('endpoint-recovered');
+  await stage.app.webhooks.of(tenant).remove(failing);
+  await open('messages-removed', 'messages');
+  await open('message-removed', `messages/${message}`);
+  for (let count = 0; count < 3; count += 1) await stage.app.webhooks.of(tenant).rotateSecret(working);
+  await page.goto(`${root}endpoints/${working}/rotate`);
+  await press('rotate-refused', 'rotate');
   await open('not-found', 'messages/msg_1');
   await page.goto(`${root.replace(/link\/./, 'link/x')}endpoints`);
   await look('ended');
+  await page.goto(root.slice(0, -40));
+  await look('cut-short');
   await context.close();
   await stage.app.webhooks.forget(tenant);
   for (const receiver of [good, rejecting, broken.server]) receiver.close();
@@ -123,7 +132,7 @@ async function furnish(
   await until('attempts were made', async () => {
     const { items } = await own.endpoints();
     const labels = items.map(({ condition }) => condition.label).join();
-    return labels.endsWith('working,failing,rejecting,disabled') && items[3]!.recent.failed >= 2;
+    return labels.endsWith('working,failing,rejecting,disabled') && items[3]!.condition.failed >= 2;
   });
   await database.query(
     `UPDATE deliveries.webhook_endpoints SET disabled_reason = 'failing', disabled_at = now() - interval '1 day' WHERE id = $1`,

@@ -6,6 +6,7 @@ import type { MailSink } from '../../support/mail-sink';
 import { until } from '../../support/until';
 import type { TestDatabase } from '../../support/test-database';
 import type { Arrival, TestReceiver } from '../../support/receiver';
+import { hoursAgo } from './incidents';
 import type { PortalApp } from './portal-app';
 
 /** A customer with the portal open, and a receiver for the webhooks. */
@@ -50,7 +51,7 @@ export const journeys = {
     await portal.getByRole('table').getByText('Accepted', { exact: true }).waitFor();
   },
 
-  async 'finds an accepted message by type and day, and resends it with the same id'(
+  async 'finds an accepted message by type and time, and resends it with the same id'(
     customer: Customer,
   ): Promise<void> {
     const { portal, receiver } = customer;
@@ -60,11 +61,11 @@ export const journeys = {
     await until('both have arrived', () => receiver.arrivals.length === 2);
     await visit(portal, 'Messages');
     await portal.getByLabel('Event', { exact: true }).selectOption('order.paid');
-    await portal.getByLabel('Day').fill(await today(portal));
+    await portal.getByLabel('From').fill(hoursAgo(24));
     await portal.getByRole('button', { name: 'Search' }).click();
     await until('the list is filtered', async () => (await portal.locator('tbody tr').count()) === 1);
     const download = portal.page().waitForEvent('download');
-    await portal.getByRole('link', { name: 'Export CSV' }).click();
+    await portal.getByRole('button', { name: 'Export CSV' }).click();
     assert.deepEqual(readFileSync(await (await download).path(), 'utf8').match(/msg_\w+/g), [id]);
     await portal.getByRole('link', { name: 'order.paid' }).click();
     await portal.getByText('"orderId": "ord_7"').waitFor();
@@ -100,6 +101,7 @@ export const journeys = {
     await portal.getByRole('row').getByRole('link').click();
     await portal.getByText('Every attempt failed for five days').waitFor();
     await portal.getByRole('button', { name: 'Enable' }).click();
+    await portal.getByRole('link', { name: 'Send missed messages' }).click();
     await portal.getByRole('button', { name: 'Send the 4 missed messages now' }).click();
     await portal.getByText('All 4 missed messages were accepted.').waitFor();
     await until('all have arrived', () => receiver.arrivals.length === 4);
@@ -223,9 +225,3 @@ export async function publish(
 
 export const verified = (secret: string, { body, headers }: Arrival): unknown =>
   new Webhook(secret).verify(body, headers);
-
-/** The current day in the time zone that the portal shows. */
-async function today(portal: Frame): Promise<string> {
-  const [, timeZone] = /Times are in (\S+)\./.exec(await portal.getByRole('contentinfo').innerText())!;
-  return new Intl.DateTimeFormat('sv-SE', { timeZone }).format();
-}

@@ -28,6 +28,7 @@ h2 .badge { margin-inline-start: .35rem; vertical-align: .1em }
 .notice b .dim { font-weight: 400 }
 .notice p > .badge { margin-inline-end: .25rem }
 .notice pre { background: var(--background) }
+.card > .notice { margin: 0 var(--inset) 1rem }
 .evidence { display: grid; grid-template-columns: minmax(0, 1fr); gap: .2rem; margin-top: .6rem; color: var(--text) }
 .evidence > span { color: var(--dim); font-size: var(--text-xs); font-weight: 600 }
 .evidence pre { max-height: 12rem; margin: 0; padding: .5rem .75rem; font-size: var(--text-xs); white-space: pre-wrap; overflow-wrap: anywhere }
@@ -83,6 +84,8 @@ details > .field { margin-top: 1rem }
 .filter .field:has([type=datetime-local]) { flex-basis: 13rem }
 .filter label { color: var(--dim); font-size: var(--text-s); line-height: 1.2rem }
 .filter .buttons { margin-top: 1.5rem }
+.filter + .hint { margin: -.5rem 0 0 }
+[data-live=selection] p { margin: 0 }
 
 @media (min-width: 48.01rem) {
   .heading:has(.above) > .buttons { margin-top: 1.3rem }
@@ -105,8 +108,6 @@ details > .field { margin-top: 1rem }
   .status .badge { white-space: normal; text-align: start }
 }
 @media (max-width: 40rem) {
-  .heading:has([download]) { flex-wrap: nowrap; align-items: center }
-  .heading:has([download]) > .buttons { flex: none }
   .card > header > .tabs { flex: 1 1 auto }
   .buttons .joined { flex: 1 0 100% }
   .joined select { flex: 1; min-width: 0; max-width: none }

@@ -2,7 +2,7 @@ import { badge, html, type Html, type HtmlValue, type Tone } from '../../../page
 import type { EndpointCondition, EndpointSummary } from '../../../webhooks/src';
 import type { PlainPhraseName } from '../texts/phrases';
 import { responseDetails, diagnosis, resultText } from './causes';
-import { button, code, notice, paragraph, time, type View } from './view';
+import { button, code, hiddenField, notice, paragraph, time, type View } from './view';
 
 /** The color and the text of the badge for each condition of an endpoint. */
 const conditionBadges: Record<EndpointCondition['label'], readonly [Tone, PlainPhraseName]> = {
@@ -16,8 +16,13 @@ const conditionBadges: Record<EndpointCondition['label'], readonly [Tone, PlainP
   nothing_sent: ['plain', 'nothingSent'],
 };
 
+/** Whether the last request was a test or a resend that failed. Those don't start the days until it is disabled. */
+const hasFailedByHand = ({ label, lastFailure }: EndpointCondition): boolean =>
+  label === 'unconfirmed' && lastFailure?.manual === true;
+
 /** Renders the badge with an endpoint's health, such as failing or disabled. */
 export function conditionBadge({ t }: View, { condition }: EndpointSummary): Html {
+  if (hasFailedByHand(condition)) return badge('warn', t('lastRequestFailed'));
   const [tone, name] = conditionBadges[condition.label];
   return badge(tone, t(name));
 }
@@ -67,10 +72,23 @@ export function conditionNotice(view: View, endpoint: EndpointSummary, hasTest: 
       return notice({ tone: 'warn', title: t('behindSince', { since: time(view, since!) }) }, paragraph(advice));
     }
     case 'unconfirmed':
-      return !hasTest && notice({ tone: 'plain', title: t('unconfirmedText') });
+      // The result of the test or the recovery, or else the newest attempt, says why that request failed.
+      return !hasTest && !hasFailedByHand(endpoint.condition) && notice({ tone: 'plain', title: t('unconfirmedText') });
     default:
       return false;
   }
+}
+
+/**
+ * Renders the notice that an endpoint must be enabled first, with the button that does it.
+ *
+ * @param messageId the message to whose page the visitor returns
+ */
+export function enableNotice(view: View, { id }: EndpointSummary, messageId?: string): Html {
+  const { t, canManage } = view;
+  const back = messageId === undefined ? undefined : hiddenField('message', messageId);
+  const actions = canManage && button(view, `endpoints/${id}/enable`, t('enable'), 'key', back);
+  return notice({ tone: 'warn', title: t('enableFirst'), actions });
 }
 
 /** The key of the notice's title for each reason why an endpoint is disabled. */

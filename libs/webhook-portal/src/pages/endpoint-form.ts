@@ -1,9 +1,9 @@
 import { card, heading, html, type Html, type HtmlValue, raw } from '../../../pages/src';
 import type { CatalogEntry, EndpointSummary } from '../../../webhooks/src';
-import { errorSummary, field, option } from './field';
+import { errorSummary, field, option, refusalAlert } from './field';
 import { endpointLink } from './names';
 import { typeFields } from './type-fields';
-import { button, form, hiddenField, type Page, type View } from './view';
+import { button, form, hiddenField, type Page, type Refusal, type View } from './view';
 
 /** The values of the endpoint form as the customer has entered them, valid or not. */
 export interface EndpointInput {
@@ -25,6 +25,7 @@ export type EndpointField = Exclude<keyof EndpointInput, 'ordered'>;
 export interface EndpointForm {
   readonly input: EndpointInput;
   readonly errors: Readonly<Partial<Record<EndpointField, HtmlValue>>>;
+  readonly refusal?: Refusal;
   readonly catalog: readonly CatalogEntry[];
 }
 
@@ -41,10 +42,20 @@ export function newEndpointPage(view: View, id: string, formState: EndpointForm)
   return formPage(view, { title, above }, formState, card({}, form(view, 'endpoints', fields)));
 }
 
-export function editEndpointPage(view: View, endpoint: EndpointSummary, formState: EndpointForm): Page {
+/**
+ * Builds the page that edits an endpoint.
+ *
+ * @param stored the values that are saved now. The form sends them back, so that only the visitor's changes are saved
+ */
+export function editEndpointPage(
+  view: View,
+  endpoint: EndpointSummary,
+  stored: EndpointInput,
+  formState: EndpointForm,
+): Page {
   const { t } = view;
   const path = `endpoints/${endpoint.id}`;
-  const fields = html`${endpointFields(view, formState, false)}${submitButtons(view, t('save'), path)}`;
+  const fields = html`${hiddenField('shown', JSON.stringify(stored))}${endpointFields(view, formState, false)}${submitButtons(view, t('save'), path)}`;
   const remove = html`<details>
     <summary class="bad">${t('removeEndpoint')}</summary>
     <p>${t('removeText')}</p>
@@ -55,7 +66,12 @@ export function editEndpointPage(view: View, endpoint: EndpointSummary, formStat
 }
 
 /** Wraps the endpoint form in a page with a heading and a summary of its errors. With errors, the status is 400. */
-function formPage({ t }: View, top: { title: Html; above: Html }, { errors }: EndpointForm, content: HtmlValue): Page {
+function formPage(
+  { t }: View,
+  top: { title: Html; above: Html },
+  { errors, refusal }: EndpointForm,
+  content: HtmlValue,
+): Page {
   const summary = errorSummary(
     (Object.keys(fieldLabels) as EndpointField[]).map((name) => ({
       name,
@@ -66,8 +82,8 @@ function formPage({ t }: View, top: { title: Html; above: Html }, { errors }: En
   return {
     title: top.title,
     nav: 'endpoints',
-    status: summary ? 400 : 200,
-    body: html`<div class="stack narrow">${heading(top)}${summary}${content}</div>`,
+    status: refusal?.status ?? (summary ? 400 : 200),
+    body: html`<div class="stack narrow">${heading(top)}${summary}${refusalAlert(refusal?.text)}${content}</div>`,
   };
 }
 

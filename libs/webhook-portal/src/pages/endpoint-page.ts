@@ -5,7 +5,6 @@ import type {
   EndpointSummary,
   MessageSummary,
   Recovery,
-  ResendProgress,
   WebhookAttempt,
   WebhookPage,
 } from '../../../webhooks/src';
@@ -15,7 +14,7 @@ import { conditionBadge, conditionNotice } from './condition';
 import { subscribedTypes, endpointUrl } from './endpoints-page';
 import { endpointName, endpointTitle } from './names';
 import { blockingCard } from './order';
-import { missedNotice, recoveryNotice, resendNotice } from './recovery';
+import { missedNotice, recoveryNotice } from './recovery';
 import { overlapText } from './rotate-page';
 import { performanceCard, type Performance } from './statistics';
 import { button, form, joined, live, liveStatus, notice, type Page, paragraph, type View } from './view';
@@ -32,18 +31,14 @@ export interface EndpointView extends Performance {
   readonly test: WebhookAttempt | 'pending' | 'not_sent' | 'interrupted' | undefined;
   /** The latest sending of all messages that the endpoint has missed. */
   readonly recovery: Recovery | undefined;
-  /** The latest resend of the failed messages of a time span. */
-  readonly progress: ResendProgress | undefined;
-  /** Whether the visitor has just resent the messages of a time span. */
-  readonly hasResent: boolean;
   /** The messages for which others wait. Undefined unless the endpoint is ordered. */
   readonly blocking: WebhookPage<MessageSummary> | undefined;
 }
 
 export function endpointPage(view: View, data: EndpointView): Page {
   const { t, root } = view;
-  const { endpoint, test, recovery, progress, blocking } = data;
-  const isSending = recovery?.state === 'sending' || progress?.state === 'sending';
+  const { endpoint, test, recovery, blocking } = data;
+  const isSending = recovery?.state === 'sending';
   const top = heading({
     above: html`<a href="${root}endpoints">${t('endpoints')}</a>`,
     title: endpointName(endpointTitle(endpoint)),
@@ -56,10 +51,7 @@ export function endpointPage(view: View, data: EndpointView): Page {
     'notices',
     testNotice(view, test),
     conditionNotice(view, endpoint, typeof test === 'object'),
-    // The later of the two makes the result of the other outdated.
-    (progress?.startedAt ?? 0) > (recovery?.startedAt ?? 0)
-      ? resendNotice(view, progress, data.hasResent)
-      : recoveryNotice(view, recovery),
+    recoveryNotice(view, endpoint.id, recovery),
     !isSending && missedNotice(view, endpoint),
   );
   const isUnused = endpoint.condition.label === 'nothing_sent';

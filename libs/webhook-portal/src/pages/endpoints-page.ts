@@ -54,12 +54,8 @@ function endpointRow(view: View, endpoint: EndpointSummary, name: string | undef
 }
 
 /** Renders an endpoint's success rate over its recent attempts, with their counts. */
-function recentSuccessRate(
-  { t, times }: View,
-  { status, recent: { accepted, failed, capped } }: EndpointSummary,
-): HtmlValue {
-  // The counts include what was not sent to a disabled endpoint.
-  if (accepted + failed === 0 || status === 'disabled') return false;
+function recentSuccessRate({ t, times }: View, { recent: { accepted, failed, capped } }: EndpointSummary): HtmlValue {
+  if (accepted + failed === 0) return false;
   const attempts = joined([
     accepted > 0 && t('accepted', { count: accepted }),
     failed > 0 && t('failedCount', { count: failed }),

@@ -24,12 +24,28 @@ export function field({ name, label, hint, error }: Field, control: (described: 
   </div>`;
 }
 
-/** A field for a day or a time. A wrong value gets a text field, because the browser would empty a field for dates. */
-export const timeField = (about: Field, type: 'date' | 'datetime-local', value: string): Html =>
+/** The options of a `select` element. */
+export type SelectOptions = (readonly [value: string, label: HtmlValue])[];
+
+/** A field with a choice. It shows the chosen value even if that is unknown, because it may come from a URL. */
+export function selectField(about: Field, known: SelectOptions, chosen: string): Html {
+  const isOther = !known.some(([value]) => value === chosen);
+  const options: SelectOptions = isOther ? [...known, [chosen, chosen]] : known;
+  return field(
+    about,
+    (described) =>
+      html`<select id="${about.name}" name="${about.name}" ${described}>
+        ${options.map(([value, label]) => html`<option value="${value}" ${value === chosen && raw('selected')}>${label}</option>`)}
+      </select>`,
+  );
+}
+
+/** A field for a time. A wrong value gets a text field, because the browser would empty a field for dates. */
+export const timeField = (about: Field, value: string): Html =>
   field(
     about,
     (described) =>
-      html`<input id="${about.name}" name="${about.name}" type="${about.error ? 'text' : type}" value="${value}" ${described} />`,
+      html`<input id="${about.name}" name="${about.name}" type="${about.error ? 'text' : 'datetime-local'}" value="${value}" ${described} />`,
   );
 
 /** The attributes of a radio button or a check box. */
@@ -58,3 +74,7 @@ export function errorSummary(fields: readonly Field[]): Html | false {
     </div>`
   );
 }
+
+/** Says above a form why it was refused, if no field is at fault. The script moves the focus there. */
+export const refusalAlert = (text: HtmlValue): HtmlValue =>
+  text && html`<div class="notice bad" role="alert" tabindex="-1"><div><p>${text}</p></div></div>`;

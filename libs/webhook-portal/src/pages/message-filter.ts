@@ -1,17 +1,24 @@
-import { html, type Html, type HtmlValue, raw } from '../../../pages/src';
+import { html, type Html, type HtmlValue } from '../../../pages/src';
 import type { CatalogEntry } from '../../../webhooks/src';
 import { stateBadges } from './attempts';
-import { field, timeField } from './field';
+import { field, selectField, type SelectOptions, timeField } from './field';
 import type { View } from './view';
 
+/** The values of the fields From and Until, in the visitor's time zone, such as `2026-12-31T12:00`. */
+export interface SpanInput {
+  readonly from: string;
+  readonly until: string;
+}
+
+export const spanFields = ({ t }: View, input: SpanInput, errors: FilterErrors): Html[] =>
+  (['from', 'until'] as const).map((name) => timeField({ name, label: t(name), error: errors[name] }, input[name]));
+
 /** The values in the filter form of the list of messages. Empty ones don't filter. */
-export interface FilterInput {
+export interface FilterInput extends SpanInput {
   readonly search: string;
   readonly type: string;
   readonly endpoint: string;
   readonly state: string;
-  /** The day in the visitor's time zone, such as `2026-12-31`. */
-  readonly day: string;
 }
 
 export type FilterErrors = Partial<Record<keyof FilterInput, HtmlValue>>;
@@ -40,24 +47,10 @@ export const searchField = ({ t }: View, value: string, described?: Html): Html 
     ${described}
   />`;
 
-/** The options of a `select` element. */
-type SelectOptions = (readonly [value: string, label: HtmlValue])[];
-
 export function filterForm(view: View, { input, errors, names, hasOrder, catalog }: FilterForm): Html {
   const { t, root } = view;
-  const select = (name: 'type' | 'endpoint' | 'state', known: SelectOptions): Html => {
-    const chosen = input[name];
-    // The form shows the value from the URL even if it is invalid.
-    const isOther = chosen !== '' && !known.some(([value]) => value === chosen);
-    const options: SelectOptions = [['', t('any')], ...known, ...(isOther ? [[chosen, chosen] as const] : [])];
-    return field(
-      { name, label: t(name), error: errors[name] },
-      (described) =>
-        html`<select id="${name}" name="${name}" ${described}>
-          ${options.map(([value, label]) => html`<option value="${value}" ${value === chosen && raw('selected')}>${label}</option>`)}
-        </select>`,
-    );
-  };
+  const select = (name: 'type' | 'endpoint' | 'state', known: SelectOptions): Html =>
+    selectField({ name, label: t(name), error: errors[name] }, [['', t('any')], ...known], input[name]);
   const types = [...catalog.map(({ type }) => type), 'webhook.test'];
   const isFiltered = Object.values(input).some(Boolean);
   return html`<form class="filter" role="search" action="${root}messages">
@@ -71,9 +64,10 @@ export function filterForm(view: View, { input, errors, names, hasOrder, catalog
       ...Object.entries(stateBadges).map(([state, [, name]]) => [state, t(name)] as const),
       ...(hasOrder ? [['blocking', t('blocking')] as const] : []),
     ])}
-    ${timeField({ name: 'day', label: t('day'), error: errors.day }, 'date', input.day)}
+    ${spanFields(view, input, errors)}
     <div class="buttons">
       <button class="key">${t('search')}</button>
+      <button formaction="${root}messages.csv">${t('exportCsv')}</button>
       ${isFiltered && html`<a class="button" href="${root}messages">${t('clearFilter')}</a>`}
     </div>
   </form>`;

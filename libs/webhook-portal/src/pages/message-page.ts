@@ -1,6 +1,7 @@
 import { bodyView, card, facts, heading, html, type Html } from '../../../pages/src';
 import type { EndpointSummary, MessageDetail, WebhookAttempt } from '../../../webhooks/src';
 import { messageAttempts, stateBadge } from './attempts';
+import { enableNotice } from './condition';
 import { endpointUrl } from './endpoints-page';
 import { endpointLink, messageLink, endpointNames } from './names';
 import { messageActions, blockingText } from './order';
@@ -45,6 +46,9 @@ export function messagePage(view: View, data: MessageView): Page {
     const endpoint = endpoints.find((candidate) => candidate.id === atEndpoint.endpointId);
     return endpoint ? [endpointCard(view, message, atEndpoint, endpoint, names.get(endpoint.id))] : [];
   });
+  const removedCount = message.notSentToRemoved?.length ?? 0;
+  const removedText =
+    removedCount > 0 ? t('notSentToRemoved', { count: removedCount }) : cards.length === 0 && t('endpointsRemoved');
   const about = facts([
     [t('messageId'), code(id)],
     [
@@ -60,7 +64,7 @@ export function messagePage(view: View, data: MessageView): Page {
     title: [isolatedText(type), subject !== undefined && html` <span class="dim">${isolatedText(subject)}</span>`],
   })}
     ${liveStatus('notices', isPending && notice({ tone: 'info', title: t('resendPending') }), isResendFiltered && notice({ tone: 'warn', title: t('filteredAgain') }))}
-    ${live('endpoints', cards.length > 0 ? cards : notice({ tone: 'plain', title: t('endpointsRemoved') }))}
+    ${live('endpoints', cards, removedText && notice({ tone: 'plain', title: removedText }))}
     <div class="columns">
       ${card({ title: t('details') }, about)}
       ${contentCard(view, data, names)}
@@ -106,7 +110,7 @@ function endpointCard(
   name: string | undefined,
 ): Html {
   const { t, canManage } = view;
-  const { state, attempts, nextAttemptAt, blocks, filtered } = atEndpoint;
+  const { state, attempts, nextAttemptAt, blocks, filtered, unsubscribed } = atEndpoint;
   const actions = messageActions(
     view,
     message.id,
@@ -125,7 +129,8 @@ function endpointCard(
       <div class="buttons">${actions}</div>
     </header>
     ${order && html`<p>${order} ${canManage && blocks !== undefined && html`<span class="dim">${t('skipHint')}</span>`}</p>`}
-    ${filtered && canManage && paragraph(t('filteredText'))}
+    ${filtered && canManage && paragraph(t('filteredText'))}${unsubscribed && paragraph(t('unsubscribedText'))}
+    ${endpoint.status === 'disabled' && enableNotice(view, endpoint, message.id)}
     ${attempts.length > 0 && messageAttempts(view, attempts)}
   </section>`;
 }

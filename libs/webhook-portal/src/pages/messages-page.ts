@@ -4,7 +4,7 @@ import { stateBadge } from './attempts';
 import { filterForm, type FilterForm } from './message-filter';
 import { endpointName, messageLink } from './names';
 import { blockingText } from './order';
-import { code, emptyState, isolatedText, notice, type Page, paragraph, time, type View } from './view';
+import { code, emptyState, isolatedText, notice, type Page, paragraph, querySuffix, time, type View } from './view';
 
 /** The data that the page with the list of messages shows. */
 export interface MessagesView extends FilterForm {
@@ -14,48 +14,68 @@ export interface MessagesView extends FilterForm {
   readonly isOlder: boolean;
   /** Warnings of unknown query parameters, which have no effect. */
   readonly warnings: readonly HtmlValue[];
-  /** A known event type that is similar to what was asked for. */
+  /** An event type, a subject or a key that is similar to what was asked for. */
   readonly similar: string | undefined;
 }
 
 export function messagesPage(view: View, data: MessagesView): Page {
-  const { t, root } = view;
+  const { t } = view;
   const { messages, input, warnings } = data;
-  const query = new URLSearchParams(Object.entries(input).filter(([, value]) => value));
+  const isFiltered = Object.values(input).some(Boolean);
   const hasMessages = messages !== undefined && (messages.items.length > 0 || messages.next !== undefined);
-  const csv = html`<a class="button" href="${root}messages.csv${querySuffix(query)}" download>${t('exportCsv')}</a>`;
-  const body = html`${heading({ title: t('messages'), actions: hasMessages && csv })}
-  ${warnings.map((title) => notice({ tone: 'warn', title }))}
-  ${(query.size > 0 || hasMessages) && filterForm(view, data)}${messages && messageList(view, data, messages, query)}`;
+  const list = messages && messageList(view, data, messages, isFiltered);
+  const body = html`${heading({ title: t('messages') })}${warnings.map((title) => notice({ tone: 'warn', title }))}
+  ${(isFiltered || hasMessages) && filterForm(view, data)}${list}`;
   return { title: t('messages'), nav: 'messages', hasSearch: true, body, status: messages ? 200 : 400 };
 }
 
-/** Writes a query with its leading question mark, or an empty text if it has no parameters. */
-const querySuffix = (query: URLSearchParams): string => (query.size > 0 ? `?${query.toString()}` : '');
-
 /** Renders the table of messages with its paging links, or says that no message was found. */
-function messageList(
-  view: View,
-  data: MessagesView,
-  { items, next }: WebhookPage<MessageSummary>,
-  query: URLSearchParams,
-): Html {
+function messageList(view: View, data: MessagesView, page: WebhookPage<MessageSummary>, isFiltered: boolean): Html {
   const { t, root } = view;
   const { input, names, isOlder, similar } = data;
-  const olderUrl = next && `${root}messages${querySuffix(new URLSearchParams([...query, ['before', next]]))}`;
-  const links = [
-    isOlder && html`<a href="${root}messages${querySuffix(query)}">${t('newest')}</a>`,
-    olderUrl && html`<a href="${olderUrl}">${items.length > 0 ? t('older') : t('lookFurther')}</a>`,
+  const links = pageLinks(view, 'messages', input, page, isOlder);
+  if (page.items.length > 0) return messageTable(view, page.items, names, links);
+  if (!isFiltered && !isOlder) return emptyState(paragraph(t('noMessages')));
+  const name = similar && html`<a href="${root}messages${querySuffix({ search: similar })}">${code(similar)}</a>`;
+  return emptyState(
+    html`<h2>${t(page.next || isOlder ? 'noneSoFar' : 'noneFound')}</h2>`,
+    paragraph(name && t('didYouMean', { name })),
+    paragraph(input.search !== '' && t('searchAdvice')),
+    links.map(paragraph),
+  );
+}
+
+/**
+ * Returns the links to the newest and to the next page of a list of messages, where those exist.
+ *
+ * @param input the values of the list's filter
+ */
+export function pageLinks(
+  { t, root }: View,
+  path: string,
+  input: object,
+  { items, next }: WebhookPage<MessageSummary>,
+  isOlder: boolean,
+): HtmlValue[] {
+  const older = t(items.length > 0 ? 'older' : 'lookFurther');
+  return [
+    isOlder && html`<a href="${root}${path}${querySuffix(input)}">${t('newest')}</a>`,
+    next && html`<a href="${root}${path}${querySuffix({ ...input, before: next })}">${older}</a>`,
   ];
-  if (items.length === 0) {
-    if (query.size === 0 && !isOlder) return emptyState(paragraph(t('noMessages')));
-    const suggestion = similar && html`<a href="${root}messages?type=${similar}">${code(similar)}</a>`;
-    return emptyState(
-      html`<h2>${t(next || isOlder ? 'noneSoFar' : 'noneFound')}</h2>`,
-      paragraph(suggestion ? t('didYouMean', { name: suggestion }) : input.search !== '' && t('searchAdvice')),
-      links.map(paragraph),
-    );
-  }
+}
+
+/**
+ * Renders a table of messages with the links to its other pages.
+ *
+ * @param names the display names of the endpoints, by id
+ */
+export function messageTable(
+  view: View,
+  messages: readonly MessageSummary[],
+  names: ReadonlyMap<string, string>,
+  links: readonly HtmlValue[],
+): Html {
+  const { t } = view;
   const rows = table(
     t.plain('messages'),
     [
@@ -64,14 +84,14 @@ function messageList(
       { label: t.plain('state') },
       { label: t.plain('created'), kind: 'fit' },
     ],
-    items.map((message) => messageRow(view, message, names)),
+    messages.map((message) => messageRow(view, message, names)),
   );
   const footer = links.some(Boolean) && html`<footer>${links}</footer>`;
   return html`<div class="messages">${card({ isFlush: true }, rows, footer)}</div>`;
 }
 
 function messageRow(view: View, message: MessageSummary, names: ReadonlyMap<string, string>): Row {
-  const { id, type, subject, createdAt, endpoints } = message;
+  const { id, type, subject, createdAt, endpoints, notSentToRemoved = [] } = message;
   const results = endpoints.map((atEndpoint) => {
     // With a single endpoint, its name would be the same in each row.
     const name = names.size > 1 && names.get(atEndpoint.endpointId);
@@ -80,6 +100,9 @@ function messageRow(view: View, message: MessageSummary, names: ReadonlyMap<stri
       html`<small>${blockingText(view, message, atEndpoint)}</small>`;
     return html`<li>${stateBadge(view, atEndpoint)} ${name && endpointName(name)} ${order}</li>`;
   });
+  if (notSentToRemoved.length > 0) {
+    results.push(html`<li>${badge('plain', view.t('notSentState'))} ${view.t('endpointRemoved')}</li>`);
+  }
   return {
     cells: [
       html`${messageLink(view, id, type)}<small>${code(id)}</small>`,

@@ -68,7 +68,7 @@ export function messageActions(
     form(
       view,
       `messages/${id}/${name}`,
-      html`${hiddenField('endpoint', endpointId)}${more}<button class="slim">${label}</button>`,
+      html`${hiddenField('endpoint', endpointId)}${hiddenField('state', state)}${more}<button class="slim">${label}</button>`,
     );
   const label = state === 'waiting' && blocks === undefined ? t('sendNow') : t('resend');
   return [

@@ -1,9 +1,9 @@
 import { card, heading, html, type Html } from '../../../pages/src';
 import { dayMs } from '../../../utils/src';
 import type { EndpointSummary, WebhookEndpoint } from '../../../webhooks/src';
-import { option } from './field';
+import { option, refusalAlert } from './field';
 import { endpointLink } from './names';
-import { button, form, hiddenField, notice, type Page, time, type View } from './view';
+import { button, form, hiddenField, notice, type Page, type Refusal, time, type View } from './view';
 
 /**
  * Whether the endpoint's requests have a signature that only the old secret makes during an overlap. That holds for a
@@ -24,13 +24,14 @@ export function overlapText(view: View, endpoint: WebhookEndpoint, hasButton = f
   return oldSecretsExpireAt && view.t(text, { until: time(view, oldSecretsExpireAt) });
 }
 
-/** The button that ends the overlap of a rotation. */
+/** The button that ends the overlap of a rotation. It names the current secret, which a later rotation may replace. */
 export const revokeButton = (view: View, endpoint: WebhookEndpoint): Html =>
   button(
     view,
     `endpoints/${endpoint.id}/revoke`,
     view.t(hasSingleSignature(endpoint) ? 'switchSecretNow' : 'revokeOldSecrets'),
     'danger',
+    hiddenField('current', endpoint.secretId),
   );
 
 /**
@@ -38,7 +39,7 @@ export const revokeButton = (view: View, endpoint: WebhookEndpoint): Html =>
  *
  * @param hasRevoked whether the visitor has just revoked them
  */
-export function rotatePage(view: View, endpoint: EndpointSummary, hasRevoked: boolean): Page {
+export function rotatePage(view: View, endpoint: EndpointSummary, hasRevoked: boolean, refusal?: Refusal): Page {
   const { t, root } = view;
   const { id, secretId, oldSecretsExpireAt } = endpoint;
   const path = `endpoints/${id}`;
@@ -66,8 +67,8 @@ export function rotatePage(view: View, endpoint: EndpointSummary, hasRevoked: bo
       })
     : hasRevoked && notice({ tone: 'good', title: t('onlyCurrentSecret') });
   const body = html`<div class="stack narrow">
-    ${heading({ above: endpointLink(view, endpoint), title: t('rotateSecret') })}${earlier}
+    ${heading({ above: endpointLink(view, endpoint), title: t('rotateSecret') })}${refusalAlert(refusal?.text)}${earlier}
     ${card({}, form(view, `${path}/rotate`, fields))}
   </div>`;
-  return { title: t('rotateSecret'), nav: 'endpoints', body };
+  return { title: t('rotateSecret'), nav: 'endpoints', body, status: refusal?.status ?? 200 };
 }

@@ -1,5 +1,6 @@
 import { card, html, type Html, stats, tabs, timeChart } from '../../../pages/src';
 import type { EndpointStatistics, EndpointSummary } from '../../../webhooks/src';
+import { missedUrl } from './recovery';
 import { paragraph, time, type View } from './view';
 
 /** The periods for which the page of an endpoint offers statistics. */
@@ -34,13 +35,13 @@ export function performanceCard(view: View, endpoint: EndpointSummary, { period,
 
 /** Renders an endpoint's success rate, its response time, and its numbers of waiting and failed messages. */
 function keyFigures(view: View, { id, condition }: EndpointSummary, statistics: EndpointStatistics): Html {
-  const { t, root, times } = view;
+  const { t, times } = view;
   const { successRate, accepted, failed, medianMs, p95Ms } = statistics;
   const messages = (state: 'waiting' | 'failed') => ({
     label: t(`${state}State`),
     value: times.number(condition[state]) + (condition.capped && condition[state] >= 10_000 ? '+' : ''),
     note: t('messagesNow', { count: condition[state] }),
-    ...(state === 'waiting' && condition.waiting > 0 && { href: `${root}messages?endpoint=${id}&state=waiting` }),
+    ...(condition[state] > 0 && { href: missedUrl(view, id, state) }),
   });
   return stats([
     {

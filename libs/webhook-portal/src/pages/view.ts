@@ -39,6 +39,12 @@ export interface Page {
   readonly status?: number;
 }
 
+/** Why a form was refused although its fields are right, and the HTTP status that says so. */
+export interface Refusal {
+  readonly text: Html;
+  readonly status: number;
+}
+
 /** The redirect with which an action answers. Its target is relative to the first page. */
 export interface Redirect {
   readonly goTo: string;
@@ -63,15 +69,21 @@ export const joined = (parts: readonly HtmlValue[], separator: HtmlValue = ', ')
 export const hiddenField = (name: string, value: HtmlValue): Html =>
   html`<input type="hidden" name="${name}" value="${value}" />`;
 
+/** Writes the values that aren't empty as a query with its question mark, or returns an empty text. */
+export function querySuffix(values: object): string {
+  const query = new URLSearchParams(Object.entries(values).filter(([, value]) => value));
+  return query.size > 0 ? `?${query.toString()}` : '';
+}
+
 /** Renders a form that changes something. Its field `once` is an idempotency key, so that a double click acts once. */
 export const form = ({ root, formToken }: View, action: string, content: Html): Html =>
   html`<form method="post" action="${root}${action}">
     ${formToken && hiddenField('token', formToken)}${hiddenField('once', randomUUID())}${content}
   </form>`;
 
-/** A form with nothing but a button. */
-export const button = (view: View, action: string, label: HtmlValue, kind = ''): Html =>
-  form(view, action, html`<button class="${kind}">${label}</button>`);
+/** A form with nothing but a button, and hidden fields. */
+export const button = (view: View, action: string, label: HtmlValue, kind = '', fields?: Html): Html =>
+  form(view, action, html`${fields}<button class="${kind}">${label}</button>`);
 
 /** A part of the page that is replaced while the page waits for a result. */
 export const live = (name: string, ...content: HtmlValue[]): Html =>

@@ -40,7 +40,7 @@ const zoneCookie = 'nest-deliveries-zone';
 
 /** Creates the controllers of a portal module. Each module gets its own classes, because paths and guards differ. */
 export function portalControllers({ path, linkDecorators, session }: ResolvedEarlyOptions): Type[] {
-  const publicControllers = [linkController(path), assetController(path)];
+  const publicControllers = [linkController(path), cutLinkController(path), assetController(path)];
   for (const controller of publicControllers) decorateRoutes(controller, linkDecorators);
   if (!session) return publicControllers;
   const signedIn = sessionController(path, session);
@@ -81,7 +81,7 @@ function linkController(path: string): Type {
     renew(@Req() request: IncomingRequest): Reply {
       const depth = pageDepth(request);
       const visit = this.links.read(linkToken(request, depth));
-      if (!visit) return this.server.expiredPage(request, linkPageAddress(depth));
+      if (!visit) return this.server.deadLinkPage(request, linkPageAddress(depth), 'timedOut');
       return new Reply(200, { 'Content-Type': 'text/plain; charset=utf-8' }, this.links.issue(visit, visit.openedAt));
     }
 
@@ -89,7 +89,7 @@ function linkController(path: string): Type {
       const depth = pageDepth(request);
       const visit = this.links.read(linkToken(request, depth));
       const address = linkPageAddress(depth);
-      if (!visit) return this.server.expiredPage(request, address);
+      if (!visit) return this.server.deadLinkPage(request, address, 'timedOut');
       if (request.method === 'GET') {
         const next = this.nextLink(request, visit);
         const page = pathSegments(request).slice(-depth).join('/') + queryWithoutZone(request);
@@ -109,6 +109,35 @@ function linkController(path: string): Type {
     }
   }
   return PortalLinkController;
+}
+
+/**
+ * Creates the controller for links that were cut short, as happens in emails and chats. Wildcards differ between the
+ * routers and versions of Nest, so each length has a route. They must come after the routes of the pages.
+ */
+function cutLinkController(path: string): Type {
+  @ApiExcludeController()
+  @Controller({ path, version: VERSION_NEUTRAL })
+  class PortalCutLinkController {
+    constructor(
+      @Inject(PortalServer) private readonly server: PortalServer,
+      @Inject(PortalLinks) private readonly links: PortalLinks,
+    ) {}
+
+    /** Redirects to the first page if the link still has its whole token, and otherwise says that it is incomplete. */
+    @Get(['link', 'link/:a', 'link/:a/:b', 'link/:a/:b/:c', `link/${linkRoute}`, `link/${linkRoute}/:page`])
+    cutLink(@Req() request: IncomingRequest): Reply {
+      const segments = pathSegments(request);
+      const afterLink = segments.slice(segments.findLastIndex((segment) => /^link$/i.test(segment)) + 1);
+      const depth = afterLink.length + 1;
+      const token = afterLink.slice(0, linkSegmentCount).join('/');
+      if (afterLink.length >= linkSegmentCount && this.links.read(decodeURIComponent(token))) {
+        return Reply.redirect(`${relativeRoot(request, depth)}link/${token}/endpoints`);
+      }
+      return this.server.deadLinkPage(request, { depth, assets: 'assets/' }, 'linkIncomplete');
+    }
+  }
+  return PortalCutLinkController;
 }
 
 const pathSegments = (request: IncomingRequest): string[] => requestPath(request).split('/').filter(Boolean);
@@ -171,7 +200,7 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
       const reply = await this.server.serve(request, visitor, address, (visit) => {
         const problem = request.method === 'POST' && crossSiteProblem(request, visit.form);
         if (problem === 'other-host') this.server.warnOfOtherHost();
-        return problem ? problemPage(visit.view, 'failed', visit.view.t('foreignForm'), 403) : action(visit);
+        return problem ? problemPage(visit.view, 'refused', visit.view.t('foreignForm'), 403) : action(visit);
       });
       return reply.withCookies(cookie, reportedZone && `${zoneCookie}=${reportedZone}; Path=/; SameSite=Strict`);
     }

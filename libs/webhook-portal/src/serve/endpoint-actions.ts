@@ -1,16 +1,17 @@
 import { v7 as uuidv7 } from 'uuid';
-import { parseBoolean, matchChoice } from '../../../options/src';
-import { type NewEndpoint, type TenantWebhooks, WebhookNotFoundError } from '../../../webhooks/src';
+import { parseBoolean, matchChoice, parseUuid } from '../../../options/src';
+import { type NewEndpoint, type TenantWebhooks, WebhookNotFoundError, WebhookStateError } from '../../../webhooks/src';
 import { editEndpointPage, newEndpointPage } from '../pages/endpoint-form';
 import { endpointPage, type EndpointView } from '../pages/endpoint-page';
 import { endpointsPage } from '../pages/endpoints-page';
 import { secretPage } from '../pages/secret-page';
 import { periods } from '../pages/statistics';
 import type { Redirect, Page } from '../pages/view';
+import { changedSettings, mergeEdits, shownInput } from './endpoint-edits';
 import { enteredInput, toEndpointSettings, storedInput, withErrors } from './endpoint-input';
 import { maxPendingMs, waitForManualAttempt } from './manual-attempts';
 import { read } from './read';
-import { idempotencyOption, type Visit } from './visit';
+import { allEndpoints, idempotencyOption, type Visit } from './visit';
 
 export async function showEndpoints({ view, webhooks, maxEndpoints, query }: Visit): Promise<Page> {
   const { items, next } = await webhooks.endpoints(query.get('after') || undefined);
@@ -30,7 +31,7 @@ export function newEndpoint({ view, catalog, query }: Visit): Page {
 }
 
 /** Creates an endpoint and shows its secret, or shows the form again with its errors. */
-export async function createEndpoint({ view, webhooks, catalog, form }: Visit): Promise<Page> {
+export async function createEndpoint({ view, webhooks, catalog, form, maxEndpoints }: Visit): Promise<Page> {
   const input = enteredInput(form);
   const id = form.get('id') ?? uuidv7();
   try {
@@ -47,7 +48,12 @@ export async function createEndpoint({ view, webhooks, catalog, form }: Visit): 
     });
     return secretPage(view, { endpoint, secrets });
   } catch (error) {
-    return newEndpointPage(view, id, { ...withErrors(view, input, error), catalog });
+    if (!(error instanceof WebhookStateError)) {
+      return newEndpointPage(view, id, { ...withErrors(view, input, error), catalog });
+    }
+    const isFull = (await allEndpoints(webhooks)).length >= maxEndpoints;
+    const text = isFull ? view.t('limitReached', { count: maxEndpoints }) : view.t('addedBefore');
+    return newEndpointPage(view, uuidv7(), { input, errors: {}, refusal: { text, status: 409 }, catalog });
   }
 }
 
@@ -59,7 +65,6 @@ export async function showEndpoint({ view, webhooks, catalog, query }: Visit, en
   // What the page waits for is read first, so that on its last reload the other data is at least as new.
   const test = sent ? await findTestResult(webhooks, sent) : undefined;
   const recovery = await webhooks.recovery(enteredId);
-  const progress = await webhooks.resendProgress(enteredId);
   const endpoint = await webhooks.endpoint(enteredId);
   const { id } = endpoint;
   return endpointPage(view, {
@@ -70,8 +75,6 @@ export async function showEndpoint({ view, webhooks, catalog, query }: Visit, en
     catalog,
     test: test?.endpointId === id ? test.result : undefined,
     recovery,
-    progress,
-    hasResent: query.has('resent'),
     period,
     statistics: await webhooks.statistics(id, { period }),
     blocking: endpoint.ordered ? await webhooks.messages({ endpoint: id, state: 'blocking' }) : undefined,
@@ -101,17 +104,20 @@ async function findTestResult(
 
 export async function editEndpoint({ view, webhooks, catalog }: Visit, id: string): Promise<Page> {
   const endpoint = await webhooks.endpoint(id);
-  return editEndpointPage(view, endpoint, { input: storedInput(endpoint), errors: {}, catalog });
+  const stored = storedInput(endpoint);
+  return editEndpointPage(view, endpoint, stored, { input: stored, errors: {}, catalog });
 }
 
+/** Saves what the visitor has changed in the form, and keeps what others have saved since it was opened. */
 export async function updateEndpoint({ view, webhooks, catalog, form }: Visit, id: string): Promise<Page | Redirect> {
-  const input = enteredInput(form);
+  const endpoint = await webhooks.endpoint(id);
+  const stored = storedInput(endpoint);
+  const input = mergeEdits(shownInput(form) ?? stored, enteredInput(form), stored);
   try {
-    await webhooks.update(id, toEndpointSettings(input));
+    await webhooks.update(id, changedSettings(stored, input));
     return redirectToEndpoint(id);
   } catch (error) {
-    const refused = withErrors(view, input, error);
-    return editEndpointPage(view, await webhooks.endpoint(id), { ...refused, catalog });
+    return editEndpointPage(view, endpoint, stored, { ...withErrors(view, input, error), catalog });
   }
 }
 
@@ -130,9 +136,12 @@ export async function disableEndpoint({ webhooks }: Visit, id: string): Promise<
   return redirectToEndpoint(id);
 }
 
-export async function enableEndpoint({ webhooks }: Visit, id: string): Promise<Redirect> {
-  await webhooks.enable(id);
-  return redirectToEndpoint(id);
+/** Enables an endpoint, and redirects to it, or to the message from whose page the form came. */
+export async function enableEndpoint({ webhooks, form }: Visit, id: string): Promise<Redirect> {
+  // Enabling counts as a repair, so a second click would end the warning of an endpoint that is failing again.
+  if ((await webhooks.endpoint(id)).status === 'disabled') await webhooks.enable(id);
+  const message = parseUuid(form.get('message'));
+  return message === undefined ? redirectToEndpoint(id) : { goTo: `messages/${message}` };
 }
 
 /** Sends a test event to an endpoint, waits briefly for its attempt, and redirects to the result. */

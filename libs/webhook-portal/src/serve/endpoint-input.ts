@@ -1,4 +1,9 @@
-import { type EndpointChanges, WebhookInputError, type EndpointSummary } from '../../../webhooks/src';
+import {
+  type EndpointChanges,
+  WebhookInputError,
+  WebhookLimitError,
+  type EndpointSummary,
+} from '../../../webhooks/src';
 import type { EndpointField, EndpointForm, EndpointInput } from '../pages/endpoint-form';
 import type { View } from '../pages/view';
 import { fieldErrorText } from './field-errors';
@@ -6,7 +11,7 @@ import { parseHeaderLines } from './header-lines';
 import { read } from './read';
 
 /** The placeholder for a header's stored value, which can't be read. Sending it back unchanged keeps the value. */
-const hiddenValue = '••••••';
+export const hiddenValue = '••••••';
 
 /** Converts the stored settings of an endpoint to the values of its form. */
 export const storedInput = ({
@@ -71,11 +76,19 @@ const parseHeadersField = (text: string): NonNullable<EndpointChanges['headers']
   Object.fromEntries(parseHeaderLines(text).map(([name, value]) => [name, value === hiddenValue || value]));
 
 /**
- * Returns the entered values with the error at its field, so that the form can be shown again.
+ * Returns the entered values with the error at its field, or with the rate limit that was reached, so that the form can
+ * be shown again.
  *
- * @throws the error if it isn't about a field
+ * @throws the error if it is neither
  */
-export function withErrors(view: View, input: EndpointInput, error: unknown): Pick<EndpointForm, 'input' | 'errors'> {
+export function withErrors(
+  view: View,
+  input: EndpointInput,
+  error: unknown,
+): Pick<EndpointForm, 'input' | 'errors' | 'refusal'> {
+  if (error instanceof WebhookLimitError) {
+    return { input, errors: {}, refusal: { text: view.t('tooMany'), status: 429 } };
+  }
   if (!(error instanceof WebhookInputError)) throw error;
   const field = error.field as EndpointField;
   if (!(field in input)) throw error;

@@ -1,5 +1,5 @@
 import { parseNumber, parseUuid } from '../../../options/src';
-import { csvFile, WebhookInputError } from '../../../webhooks/src';
+import { csvFile, WebhookInputError, WebhookStateError } from '../../../webhooks/src';
 import { lastManualAttemptAt, messagePage } from '../pages/message-page';
 import { messagesPage } from '../pages/messages-page';
 import { endpointNames } from '../pages/names';
@@ -24,11 +24,18 @@ export async function showMessages(visit: Visit): Promise<Page> {
   };
   try {
     const messages = filter && (await webhooks.messages({ ...filter, ...(before && { before }) }));
-    return messagesPage(view, { ...data, messages });
+    const mayBePart = filter?.search && messages?.items.length === 0 && !before;
+    const containing =
+      mayBePart && !data.similar ? await webhooks.forPortal.findNameContaining(filter.search.trim()) : undefined;
+    const similar = data.similar ?? (containing === filter?.search ? undefined : containing);
+    return messagesPage(view, { ...data, similar, messages });
   } catch (error) {
     if (!(error instanceof WebhookInputError) || error.field === 'before') throw error;
-    const field = error.field === 'from' || error.field === 'until' ? 'day' : error.field!;
-    return messagesPage(view, { ...data, messages: undefined, errors: { [field]: fieldErrorText(view, error) } });
+    return messagesPage(view, {
+      ...data,
+      messages: undefined,
+      errors: { [error.field!]: fieldErrorText(view, error) },
+    });
   }
 }
 
@@ -55,7 +62,7 @@ export async function showMessage({ view, webhooks, query }: Visit, id: string):
     bodyEndpointId === recipientIds[0] ? forFirstEndpoint : await webhooks.message(id, { endpoint: bodyEndpointId });
   const [endpoint = '', after, asked] = (query.get('pending') ?? '').split('.');
   const resent = message.endpoints.find(({ endpointId }) => endpointId === endpoint);
-  const mayBeSent = resent !== undefined && resent.state !== 'not_sent';
+  const mayBeSent = resent !== undefined && (resent.state !== 'not_sent' || resent.unsubscribed === true);
   const isPending =
     mayBeSent &&
     lastManualAttemptAt(attemptsAtEndpoint(message, endpoint)) <= Number(after) &&
@@ -74,6 +81,10 @@ export async function resendMessage({ webhooks, form }: Visit, enteredId: string
   const endpoint = parseUuid(form.get('endpoint')) ?? '';
   const message = await webhooks.message(enteredId);
   const { id } = message;
+  const current = message.endpoints.find(({ endpointId }) => endpointId === endpoint);
+  const shownState = form.get('state') ?? 'accepted';
+  // A visitor who saw the message unaccepted hasn't asked for a second copy.
+  if (current?.state === 'accepted' && shownState !== 'accepted') return { goTo: `messages/${id}` };
   // The form's value is older than the attempt of the first click of a double click.
   const after = parseNumber(form.get('after')) ?? lastManualAttemptAt(attemptsAtEndpoint(message, endpoint));
   await webhooks.resend(id, endpoint, idempotencyOption(form));
@@ -84,6 +95,11 @@ export async function resendMessage({ webhooks, form }: Visit, enteredId: string
 /** Gives up a message that blocks others at an ordered endpoint. */
 export async function skipMessage({ webhooks, form }: Visit, enteredId: string): Promise<Redirect> {
   const { id } = await webhooks.message(enteredId);
-  await webhooks.skip(id, form.get('endpoint') ?? '');
+  try {
+    await webhooks.skip(id, form.get('endpoint') ?? '');
+  } catch (error) {
+    // The message has been accepted, or order was turned off. It blocks nothing now, which its page shows.
+    if (!(error instanceof WebhookStateError)) throw error;
+  }
   return { goTo: `messages/${id}` };
 }

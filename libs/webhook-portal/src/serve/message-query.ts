@@ -6,6 +6,7 @@ import type { FilterErrors, FilterInput } from '../pages/message-filter';
 import { code, joined } from '../pages/view';
 import { FieldErrors } from './field-errors';
 import { read } from './read';
+import { readTimeSpan } from './time-span';
 import type { Visit } from './visit';
 
 /** The parsed query of the list of messages: the filter for the API, and what the form shows. */
@@ -22,7 +23,7 @@ export interface MessageQuery {
 }
 
 /** The query parameters that the list of messages knows. Others cause a warning. */
-const knownParameters = ['search', 'q', 'type', 'endpoint', 'state', 'day', 'before', 'zone'];
+const knownParameters = ['search', 'q', 'type', 'endpoint', 'state', 'from', 'until', 'before', 'zone'];
 
 /** The values that the filter `state` accepts. */
 const stateChoices = [...(Object.keys(stateBadges) as MessageState[]), 'blocking'] as const;
@@ -33,7 +34,7 @@ const stateChoices = [...(Object.keys(stateBadges) as MessageState[]), 'blocking
  * @param endpoints the ids of the visitor's endpoints
  */
 export function readMessageQuery({ view, query, catalog }: Visit, endpoints: readonly string[]): MessageQuery {
-  const { t, times } = view;
+  const { t } = view;
   const errors = new FieldErrors<keyof FilterInput>(view);
   // `q` is the name in the dashboard.
   const entered = (name: string): string => query.get(name) ?? (name === 'search' ? entered('q') : '');
@@ -62,13 +63,7 @@ export function readMessageQuery({ view, query, catalog }: Visit, endpoints: rea
   );
   const state = errors.read('state', entered('state'), (text) => read.choice(text, 'state', stateChoices));
   if (errors.all.state) reportUnknown('state', stateChoices);
-  const day = errors.read('day', entered('day'), (text) =>
-    times.field(read.time(text, 'day', times.zone)).slice(0, 10),
-  );
-  const span = errors.read('day', day ?? '', (text) => ({
-    from: read.time(text, 'day', times.zone),
-    until: read.time(`${text} 24:00`, 'day', times.zone),
-  }));
+  const { span, input: spanInput } = readTimeSpan(view, query, errors);
   const found = {
     ...(search && { search }),
     ...(type && { type }),
@@ -84,7 +79,7 @@ export function readMessageQuery({ view, query, catalog }: Visit, endpoints: rea
       type: invalidValue('type'),
       endpoint: invalidValue('endpoint'),
       state: invalidValue('state'),
-      day: invalidValue('day') || (day ?? ''),
+      ...spanInput,
       ...found,
     },
     errors: errors.all,

@@ -2,7 +2,7 @@ import { Req } from '@nestjs/common';
 import { GetPage, type IncomingRequest, PostForm, type Reply, type RouteRequest } from '../../../pages/src';
 import * as endpoints from './endpoint-actions';
 import * as messages from './message-actions';
-import * as resends from './resend-actions';
+import * as recoveries from './recovery-actions';
 import * as secrets from './secret-actions';
 import { eventsPage } from '../pages/events-page';
 import { problemPage } from '../pages/view';
@@ -84,22 +84,19 @@ export abstract class PortalRoutes {
     return this.serve(request, (visit) => endpoints.removeEndpoint(visit, request.params.id));
   }
 
-  @GetPage('endpoints/:id/resend')
-  countFailed(@Req() request: RouteRequest<'id'>): Promise<Reply> {
-    return this.serve(
-      request,
-      requireManageRight((visit) => resends.countFailed(visit, request.params.id)),
-    );
-  }
-
-  @PostForm('endpoints/:id/resend')
-  resendFailed(@Req() request: RouteRequest<'id'>): Promise<Reply> {
-    return this.serve(request, (visit) => resends.resendFailed(visit, request.params.id));
+  @GetPage('endpoints/:id/missed')
+  missed(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => recoveries.showMissed(visit, request.params.id));
   }
 
   @PostForm('endpoints/:id/recover')
   recover(@Req() request: RouteRequest<'id'>): Promise<Reply> {
-    return this.serve(request, (visit) => resends.recover(visit, request.params.id));
+    return this.serve(request, (visit) => recoveries.recover(visit, request.params.id));
+  }
+
+  @PostForm('endpoints/:id/stop')
+  stop(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => recoveries.stopRecovery(visit, request.params.id));
   }
 
   @GetPage('messages.csv')
@@ -142,7 +139,7 @@ export abstract class PortalRoutes {
 const requireManageRight =
   (action: Action): Action =>
   (visit) =>
-    visit.view.canManage ? action(visit) : problemPage(visit.view, 'failed', visit.view.t('notAllowed'), 403);
+    visit.view.canManage ? action(visit) : problemPage(visit.view, 'refused', visit.view.t('notAllowed'), 403);
 
 /** Wraps the form that adds an endpoint and its action, which don't exist if the option `canAddEndpoints` is off. */
 const requireAdding =

@@ -10,7 +10,7 @@ import {
   Reply,
 } from '../../../pages/src';
 import { dayMs } from '../../../utils/src';
-import { WebhookError, Webhooks } from '../../../webhooks/src';
+import { WebhookError, Webhooks, WebhookStateError } from '../../../webhooks/src';
 import { createFormatters } from '../link/locale';
 import { PortalAssets } from '../look/assets';
 import { layout } from '../pages/layout';
@@ -85,12 +85,15 @@ export class PortalServer {
     return this.renderPage(request, answer, view, visitor, at);
   }
 
-  /** Answers 410 with the page for visitors whose link has expired. */
-  expiredPage(request: IncomingRequest, at: PageAddress): Reply {
+  /** Answers with the page for visitors whose link has expired (410), or was cut short (404). */
+  deadLinkPage(request: IncomingRequest, at: PageAddress, title: 'timedOut' | 'linkIncomplete'): Reply {
     const visitor = { tenant: '', canManage: false, timeZone: 'UTC' };
     const view = this.createView(request, visitor, at.depth);
     const { t, name } = view;
-    const page = { ...problemPage(view, 'timedOut', t('openAgain', { name }), 410), isOutside: true };
+    const page = {
+      ...problemPage(view, title, t('openAgain', { name }), title === 'timedOut' ? 410 : 404),
+      isOutside: true,
+    };
     return this.renderPage(request, page, view, visitor, { ...at, ancestors: this.options.frameAncestors ?? [] });
   }
 
@@ -127,7 +130,7 @@ export class PortalServer {
   private async runAction(request: IncomingRequest, visitor: Visitor, view: View, action: Action): Promise<Answer> {
     const { t } = view;
     const isForm = request.method === 'POST';
-    if (isForm && !visitor.canManage) return problemPage(view, 'failed', t('notAllowed'), 403);
+    if (isForm && !visitor.canManage) return problemPage(view, 'refused', t('notAllowed'), 403);
     try {
       return await action({
         view,
@@ -148,7 +151,8 @@ export class PortalServer {
     const { t } = view;
     const status = error instanceof HttpException ? error.getStatus() : 500;
     if (status === 404) return problemPage(view, 'notFound', t('notFoundText'), status);
-    if (status === 429) return problemPage(view, 'failed', t('tooMany'), status);
+    if (status === 429) return problemPage(view, 'refused', t('tooMany'), status);
+    if (error instanceof WebhookStateError) return problemPage(view, 'refused', error.message, status);
     // These messages are made for those who use the API, and contain nothing secret.
     if (error instanceof WebhookError && status !== 500) return problemPage(view, 'failed', error.message, status);
     if (status === 500) this.logger.error('A page of the webhook portal failed.', (error as Error).stack);

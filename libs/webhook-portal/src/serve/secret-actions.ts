@@ -29,12 +29,15 @@ export async function rotateSecret({ view, webhooks, form }: Visit, id: string):
     if (!(error instanceof WebhookStateError)) throw error;
     // The form was sent again much later, or from an old tab. Without an overlap, that fails only once its secret has ended.
     const endpoint = await webhooks.endpoint(id);
-    if (endpoint.secretId === replaces) throw error;
+    if (endpoint.secretId === replaces) {
+      return rotatePage(view, endpoint, false, { text: t('tooManySecrets'), status: 409 });
+    }
     return secretPage(view, { endpoint, secrets: {}, aboutOld: hasLeaked && t('secretEndedEarlier') });
   }
 }
 
-export async function revokeOldSecrets({ webhooks }: Visit, id: string): Promise<Redirect> {
-  await webhooks.revokeOldSecrets(id);
+/** Ends the secrets that the page has shown as earlier ones. The one that was current then may still be in use. */
+export async function revokeOldSecrets({ webhooks, form }: Visit, id: string): Promise<Redirect> {
+  await webhooks.forPortal.revokeSecretsBefore(id, form.get('current') ?? '');
   return redirectToEndpoint(id, '/rotate?revoked');
 }

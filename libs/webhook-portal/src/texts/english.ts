@@ -12,11 +12,13 @@ export const english = {
   timesOut: 'This page times out at {time}. Reload it before then to keep it open.',
   timedOut: 'This page has timed out',
   openAgain: 'Open it again from {name}.',
+  linkIncomplete: 'This link is incomplete',
   notFound: 'Not found',
   notFoundText: 'It was removed, or the address is incomplete.',
   notAllowed: 'You can look at webhooks here, but not change them.',
   failed: 'Something went wrong',
-  failedText: 'Nothing was lost. Try again in a moment.',
+  failedText: 'Try again in a moment. If you have changed something, check whether it was saved.',
+  refused: 'Nothing was changed',
   foreignForm: 'The form has timed out. Go back, reload the page and try again.',
   tooMany: 'That was a lot at once. Wait a minute and try again.',
   cancel: 'Cancel',
@@ -57,7 +59,7 @@ export const english = {
   disabled: 'Disabled',
   failingUntil: 'Failing since {since}. It will be disabled on {until} unless a message is accepted.',
   failingSince: 'Failing since {since}.',
-  disabledByYou: 'You disabled it on {at}. Enable it to receive messages again.',
+  disabledByYou: 'It was disabled on {at}. Enable it to receive messages again.',
   disabledGone: 'It answered 410 Gone on {at}, which unsubscribes it. Enable it if that was a mistake.',
   disabledFailing: 'Every attempt failed for five days, so it was disabled on {at}. Repair it, then enable it.',
   thenResend: 'Then you can resend what failed in the meantime.',
@@ -65,6 +67,7 @@ export const english = {
   blockedLabel: 'Blocked',
   behind: 'Behind',
   unconfirmed: 'Not confirmed yet',
+  lastRequestFailed: 'Last request failed',
   rejects: 'Answers {status} to {type}',
   rejectsSince: {
     one: 'It answers {status} to {type}: {count} message since {since}.',
@@ -127,6 +130,7 @@ export const english = {
   unknownChoice: 'There is no {value} to choose.',
   unknownParameter: 'The address has the unknown parameter {name}, which was ignored.',
   ownTextSecretHint: 'Only if your application has one already: any text of at least 16 characters.',
+  addedBefore: 'This form has already added an endpoint with other settings. Send it again to add another one.',
   untilBeforeFrom: 'It must be later than From.',
 
   // Secret
@@ -158,6 +162,7 @@ export const english = {
   oldSecretStillSigns: 'The old secret signs until {until}. Accept both until then.',
   keepOldSecretUntil: 'Keep it valid until {until}',
   switchSecretNow: 'Switch now',
+  tooManySecrets: 'Too many secrets are still valid. End the earlier secrets first, or wait until one has expired.',
   onlyCurrentSecret: 'Requests are signed only with the current secret.',
 
   // Endpoint
@@ -236,7 +241,7 @@ export const english = {
   adviceRefused: 'Check how your application handles this event and its signature.',
   adviceUnauthorized: 'Check the signing secret, the headers, and any login on this path.',
   adviceNotFound: 'Check the path of the URL, and that it accepts POST.',
-  adviceGone: 'This status disables the endpoint. Answer 200 if you still want its messages.',
+  adviceGone: 'Except in a test, this status disables the endpoint. Answer 200 if you still want its messages.',
   adviceTooLarge: 'Allow larger request bodies in your application and its proxy.',
   adviceTooMany:
     'Your application limits requests. While it accepts some, sending slows down by itself. If you have set the most messages per second, lower that instead.',
@@ -258,22 +263,6 @@ export const english = {
   adviceHandshake: 'Allow TLS 1.2 or newer for this host name, and don’t require a client certificate.',
   adviceCertificate: 'Check that the certificate is valid, covers the host name, and comes with its intermediate ones.',
 
-  // Resend what failed
-  resendFailed: 'Resend failed messages',
-  from: 'From',
-  until: 'Until',
-  count: 'Count',
-  nothingFailed: 'No message has failed in this time.',
-  enableFirst: 'The endpoint is disabled. Enable it first.',
-  resendNow: { one: 'Resend {count} message', other: 'Resend {count} messages' },
-  resendOver: { one: 'Resend {count} message', other: 'Resend {count} messages over 10 minutes' },
-  resending: { one: '{count} message is being sent again.', other: '{count} messages are being sent again.' },
-  resendStopped: {
-    one: 'Resending has stopped, and {count} message was not sent. Send a test to check the endpoint, then resend it.',
-    other:
-      'Resending has stopped, and {count} messages were not sent. Send a test to check the endpoint, then resend them.',
-  },
-
   // Send what was missed
   waitingCount: { one: '{count} message is waiting.', other: '{count} messages are waiting.' },
   failedMessages: { one: '{count} message has failed.', other: '{count} messages have failed.' },
@@ -285,7 +274,16 @@ export const english = {
   sendWaiting: { one: 'Send the waiting message now', other: 'Send the {count} waiting messages now' },
   sendMissed: { one: 'Send the missed message now', other: 'Send the {count} missed messages now' },
   sendAllMissed: 'Send all missed messages now',
-  chooseSpan: 'Choose a time span',
+  missedTitle: 'Missed messages',
+  openMissed: 'Send missed messages',
+  showSelection: 'Show',
+  spanHint: 'The times select failed messages by when they failed. Waiting messages are always included.',
+  selectionChanged: 'Nothing was sent yet, because you have changed the selection. Check the list, then send it.',
+  nothingMissed: 'No message is waiting or has failed.',
+  listedPartly: 'The list has only a part of them.',
+  enableFirst: 'The endpoint is disabled. Enable it first.',
+  stopRecovery: 'Stop',
+  stopHint: 'After a stop, only the messages that are already on their way are sent.',
   recovering: { one: 'Sending {count} missed message', other: 'Sending {count} missed messages' },
   recovered: { one: 'The missed message was accepted.', other: 'All {count} missed messages were accepted.' },
   recoveredPartly: 'Not all missed messages were accepted.',
@@ -293,10 +291,6 @@ export const english = {
   recoveryAdvice: 'Nothing is lost. When your endpoint accepts messages again, send the rest.',
   leftCount: { one: '{count} not sent yet', other: '{count} not sent yet' },
   skippedCount: { one: '{count} skipped', other: '{count} skipped' },
-  resendQueued: {
-    one: '{count} message was queued again. The attempts show its result.',
-    other: '{count} messages were queued again. The attempts show their results.',
-  },
 
   // Order
   inOrder: 'In order',
@@ -318,7 +312,8 @@ export const english = {
   type: 'Event',
   endpoint: 'Endpoint',
   state: 'State',
-  day: 'Day',
+  from: 'From',
+  until: 'Until',
   any: 'Any',
   filter: 'Filter',
   noMessages: 'No messages yet. They appear here as soon as something happens that an endpoint subscribes to.',
@@ -346,6 +341,11 @@ export const english = {
   filteredText: 'The filter of this endpoint left it out. Resend only sends it if the filter now lets it pass.',
   filteredAgain: 'It was filtered again, so nothing was sent.',
   endpointRemoved: 'Endpoint removed',
+  notSentToRemoved: {
+    one: 'An endpoint was removed before it accepted this message.',
+    other: '{count} endpoints were removed before they accepted this message.',
+  },
+  unsubscribedText: 'The endpoint no longer subscribes to this event, so it is only sent if you resend it here.',
   endpointsRemoved: 'Its endpoints have been removed.',
   contentFor: 'As it is sent to {endpoint}.',
   contentForOthers: 'Show it for {endpoints}.',
@@ -353,7 +353,7 @@ export const english = {
   download: 'Download',
   exportCsv: 'Export CSV',
   clearFilter: 'Clear',
-  searchAdvice: 'Enter a whole subject, key, message ID or event. Subjects and keys must match exactly.',
+  searchAdvice: 'Enter a whole subject, key, message ID or event. The content of messages isn’t searched.',
   noneSoFar: 'None of the messages that were looked through matches.',
 
   // Events

@@ -65,7 +65,7 @@ describe('the label of an endpoint', () => {
     receiver.answer(() => 500);
     await own.sendTest(id);
     await sender.tester.drain();
-    expect((await conditionOf(customer)).label).toBe('working');
+    expect(await own.endpoint(id)).toMatchObject({ failingSince: undefined, condition: { label: 'unconfirmed' } });
   });
 
   it.each([

@@ -91,7 +91,7 @@ describe('the state of a message', () => {
     await database.query(`DELETE FROM deliveries.webhook_attempts WHERE ${missing}`);
     await cleanUp();
     expect(await exists('deliveries WHERE tenant = $1', [own.tenant])).toBe(false);
-    expect(await states()).toEqual(['accepted', 'failed', 'not_sent']);
+    expect(await states()).toEqual(['accepted', 'failed', 'failed']);
     expect((await own.messages({ endpoint: endpoints[0]!, state: 'accepted' })).items).toMatchObject([{ id }]);
   });
 

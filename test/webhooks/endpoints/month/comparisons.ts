@@ -62,7 +62,9 @@ const messages: Comparison = async (customer, own) => {
       `The states of ${name}`,
       Object.fromEntries(shown.endpoints.map(({ endpointId, state }) => [nameOf(endpointId), state])),
       Object.fromEntries(
-        copies.filter(({ endpoint }) => !endpoint.removed).map(({ endpoint, state }) => [endpoint.name, state]),
+        copies
+          .filter(({ endpoint }) => !endpoint.removed)
+          .map(({ endpoint, shownState }) => [endpoint.name, shownState]),
       ),
     );
     for (const { endpointId, blocks = 0, waitsFor, skipped = false } of shown.endpoints) {
@@ -78,14 +80,15 @@ const filters: Comparison = async (customer, own) => {
   const newest = customer.messages.at(-1);
   if (newest?.subject === undefined || customer.messages.length % 3 !== 0) return;
   const { subject } = newest;
-  const state = customer.messages.length % 2 === 0 ? newest.copies[0]!.state : undefined;
+  const state = customer.messages.length % 2 === 0 ? newest.copies[0]!.shownState : undefined;
   const listed = (await allMessages(own, { subject, state })).map(({ id }) =>
     customer.messages.find((each) => each.id === id),
   );
   const expected = customer.messages.filter(
     (message) =>
       message.subject === subject &&
-      (!state || message.copies.some((copy) => copy.state === state && !copy.endpoint.removed)) &&
+      (!state ||
+        message.copies.some((copy) => copy.shownState === state && (state === 'not_sent' || !copy.endpoint.removed))) &&
       (!message.deleted || listed.includes(message)),
   );
   mustEqual(

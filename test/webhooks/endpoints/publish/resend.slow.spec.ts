@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { startReceiver } from '../../../support/servers/raw-receiver';
 import { useApp } from '../../../support/fixture';
 import { gate, until } from '../../../support/until';
@@ -16,7 +15,6 @@ beforeAll(async () => {
     webhooks: { api: { guards: [{ canActivate: () => true }], tenantOf: ({ headers }) => headers['x-tenant'] } },
     deliveries: {
       channels: { webhooks: { retry: ['1h', '2h'] } },
-      imports: [WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' })],
     },
   });
   keep(sender);
@@ -156,7 +154,7 @@ describe('resendFailed', () => {
     [503, 3, 503],
     [401, 10, 401],
     ['cut' as const, 3, undefined],
-  ])('stops if all get %j, and the caller, the API and the portal see that', async (answer, tried, lastStatus) => {
+  ])('stops if all get %j, and the caller and the API see that', async (answer, tried, lastStatus) => {
     const customer = await sender.customer();
     const { tenant, own, id, receiver } = customer;
     expect(await own.resendProgress(id)).toBeUndefined();
@@ -168,10 +166,6 @@ describe('resendFailed', () => {
     const url = await sender.app.getUrl();
     const api = await fetch(`${url}/api/webhooks/endpoints/${id}/failed/resend`, { headers: { 'x-tenant': tenant } });
     expect(await api.json()).toMatchObject({ progress: { state: 'stopped', left } });
-    const link = new URL(sender.app.get(WebhookPortal).link({ tenant, timeZone: 'UTC' }));
-    const page = await (await fetch(`${url}${link.pathname}/${id}?resent=30`)).text();
-    expect(page).toContain(`Resending has stopped, and ${left} messages were not sent.`);
-    expect(page).not.toContain('being sent again');
   });
 
   it('has nothing of another tenant whose endpoint had the same id', async () => {

@@ -205,6 +205,7 @@ const atEndpointFields: FieldsOf<MessageAtEndpoint> = {
   waitsFor: optional(text),
   skipped: optional(flag),
   filtered: optional(flag),
+  unsubscribed: optional(flag),
 };
 const messageFields: FieldsOf<MessageSummary> = {
   id: text,
@@ -213,6 +214,7 @@ const messageFields: FieldsOf<MessageSummary> = {
   key: optional(text),
   createdAt: time,
   endpoints: listOf(objectOf<MessageAtEndpoint>(atEndpointFields)),
+  notSentToRemoved: optional(listOf(text)),
 };
 const message = objectOf<MessageDetail>({
   ...messageFields,

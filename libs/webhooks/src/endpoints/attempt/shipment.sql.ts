@@ -1,4 +1,5 @@
 import { maxBatchedBodyBytes } from '../message/large-bodies';
+import { tryCastUuidSql } from '../message/cast-uuid.sql';
 import { endpointByIdSql } from '../message/endpoint-by-id.sql';
 import type { CurrentRow } from '../endpoint/endpoint-store';
 import { healthSql } from '../endpoint/health.sql';
@@ -36,12 +37,6 @@ export const shipmentsSql = (schema: string): string => `
 SELECT wanted.number::integer AS number, s.*
   FROM unnest($1::uuid[], $2::uuid[]) WITH ORDINALITY AS wanted (endpoint, message, number)
  CROSS JOIN LATERAL (${shipmentSql(schema, 'wanted.endpoint', 'wanted.message')}) s`;
-
-/** SQL that casts text to a UUID, or to null if it isn't one. A regular expression would take several times as long. */
-const tryCastUuidSql = (text: string): string =>
-  `CASE WHEN ${text} LIKE '________-____-____-____-____________'
-         AND translate(${text}, '0123456789abcdef', '') = '----'
-        THEN (${text})::uuid END`;
 
 /** The shipment of a delivery `d` as JSON, or null if it has no endpoint or message. */
 export const shipmentOfDeliverySql = (schema: string): string =>

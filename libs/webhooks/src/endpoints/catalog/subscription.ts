@@ -1,4 +1,4 @@
-import { entriesFor } from '../catalog/entries';
+import { entriesFor } from './entries';
 
 /*
  * An endpoint subscribes to `*`, to exact types, and to patterns such as `order.*`. In the column `event_types`, 1.9.0
@@ -10,10 +10,17 @@ export const isPattern = (entry: string): boolean => entry.endsWith('.*');
 /** Returns the patterns that match an event type, such as `order.*` for `order.paid`. */
 const patternsMatchingType = (type: string): string[] => entriesFor(type).filter(isPattern);
 
-/** SQL condition: the endpoint `e` subscribes to a type. */
-export const subscribesSql = (type: string): string =>
-  `EXISTS (SELECT FROM unnest(e.event_types) AS entry
+/** SQL condition: a subscription, by default that of the endpoint `e`, covers a type. */
+export const subscribesSql = (type: string, subscription = 'e.event_types'): string =>
+  `EXISTS (SELECT FROM unnest(${subscription}) AS entry
             WHERE entry = ${type} OR (right(entry, 1) = '*' AND starts_with(${type}, left(entry, -1))))`;
+
+/** Whether a stored subscription has an entry that the next one doesn't cover. */
+export function dropsTypes(before: readonly string[], after: readonly string[]): boolean {
+  const covers = (entry: string, old: string): boolean =>
+    entry === old || (entry.endsWith('*') && old.startsWith(entry.slice(0, -1)));
+  return before.some((old) => !after.some((entry) => covers(entry, old)));
+}
 
 /** The patterns that match at least one of the types. */
 export const patternsMatchingAny = (types: Iterable<string>): Set<string> =>

@@ -11,7 +11,7 @@ import type { WebhookAttempt } from '../message/message-views';
  * - `blocked`: messages have waited for over a minute behind one with the same subject, which it did not accept
  * - `behind`: another message has waited for its first attempt for over a minute
  * - `working`: it accepted the last request
- * - `unconfirmed`: it has accepted nothing yet, or nothing since it was repaired
+ * - `unconfirmed`: it has accepted nothing yet, or nothing since it was repaired or since a test or a resend failed
  * - `nothing_sent`: there are no attempts and no messages
  */
 export type EndpointLabel =
@@ -42,7 +42,10 @@ export interface EndpointCondition {
   readonly lastFailure: WebhookAttempt | undefined;
   /** The rejected event types, sorted by their number of messages, highest first. */
   readonly rejected: readonly RejectedType[];
-  /** Messages that wait for an attempt, or are being sent. `recover` sends these and the failed ones. */
+  /**
+   * Messages that wait for an attempt, or are being sent. `recover` sends these and the failed ones. Both counts leave
+   * out the types that the endpoint no longer subscribes to.
+   */
   readonly waiting: number;
   /** How many of the `waiting` messages are behind an unaccepted message with the same subject. */
   readonly blocked?: number;

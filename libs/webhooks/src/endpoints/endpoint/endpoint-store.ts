@@ -15,9 +15,9 @@ import {
 import type { ChangeOrigin } from './endpoint-events';
 import type { DisabledReason, WebhookEndpoint } from './endpoint-views';
 import { type CustomerAction, type Health, isRepair, nextHealth } from './health';
-import { changeHealthSql, healthSql } from './health.sql';
+import { changeHealthSql, failsOnlyUnsubscribedSql, healthSql } from './health.sql';
 import { endOfOverlap, type EndpointScheme, type StoredSecret } from './secrets';
-import { shownSubscription } from '../catalog/subscription';
+import { dropsTypes, shownSubscription } from '../catalog/subscription';
 
 /** An endpoint's row in the table. */
 export interface EndpointRow {
@@ -319,6 +319,8 @@ export class EndpointStore {
       const { event_types, description, metadata, per_second, ordered, content } = change(row, old);
       if (content.url !== old.url || !isDeepStrictEqual(content.headers, old.headers)) {
         await this.changeHealth(run, row, { type: 'moved' });
+      } else if (await this.endsFailures(run, row, event_types)) {
+        await this.changeHealth(run, row, { type: 'unsubscribed' });
       }
       const sealed = sealContent(this.keyring, row, content);
       const values = {
@@ -355,6 +357,14 @@ export class EndpointStore {
       return { before: row, after: health };
     });
     await this.restartIfRepaired(before, after);
+  }
+
+  /** Whether a failing endpoint's new subscription drops all the types that have failed. */
+  private async endsFailures(run: SqlRunner, row: EndpointRow, eventTypes: readonly string[]): Promise<boolean> {
+    if (row.failing_since === null || !dropsTypes(row.event_types, eventTypes)) return false;
+    const values = { tenant: row.tenant, id: row.id, eventTypes };
+    const rows: { is_over: boolean | null }[] = await run(failsOnlyUnsubscribedSql, values);
+    return rows[0]!.is_over === true;
   }
 
   private async changeHealth(run: SqlRunner, { id, health, now }: CurrentRow, action: CustomerAction): Promise<Health> {

@@ -1,7 +1,8 @@
-import { isBlocked, pendingInLane, webhookErrors, webhooksChannel } from '../../../../queue/src';
+import { isBlocked } from '../../../../queue/src';
 import { type AttemptDetails, attemptJsonSql, type AttemptJson } from '../log/attempt-details';
 import { isThrottledSql } from '../log/attempt-reason';
-import { isRequestSql } from '../log/attempt-statistics';
+import { isFailedRequestSql, isRequestSql } from '../log/attempt-statistics';
+import { maxCountedMissed, missedDeliveriesSql } from '../message/missed.sql';
 import type { TenantTables } from '../message/tenant-tables';
 import { deriveCondition, type PastRequest } from './condition';
 import { toEndpointView, type StoredEndpoint } from './endpoint-store';
@@ -10,19 +11,11 @@ import { subscribesSql } from '../catalog/subscription';
 
 /** How many of an endpoint's newest attempts its summary is based on. */
 const maxSummarizedAttempts = 1_000;
-/** A summary stops counting waiting or failed deliveries at this number. */
-const maxCountedDeliveries = 10_000;
 
 /** SQL condition: the endpoint accepted the attempt `a`. */
 const isAcceptedSql = 'coalesce(a.status BETWEEN 200 AND 299, false)';
 /** SQL condition: the attempt `a` began in the last 24 hours. */
 const isInLastDaySql = `a.started_at > clock_timestamp() - interval '1 day'`;
-
-/**
- * SQL condition: the application's format didn't fail in the attempt `a`. Such a failure must not lower the success
- * rate that the customer sees.
- */
-const isNotFormatFailureSql = `a.cause IS DISTINCT FROM '${webhookErrors.formatFailed}'`;
 
 /**
  * Summarizes the newest attempts of the endpoint `e`. Event types are looked up only if it has both accepted and
@@ -37,19 +30,16 @@ const recentAttemptsSql = (schema: string): string => `
      SELECT * FROM newest a WHERE ${isAcceptedSql} OR (NOT a.manual AND ${isRequestSql}) OR ${isThrottledSql})
    SELECT count(*)::integer AS attempts,
           count(*) FILTER (WHERE ${isInLastDaySql} AND ${isAcceptedSql})::integer AS accepted_today,
-          count(*) FILTER (WHERE ${isInLastDaySql} AND NOT ${isAcceptedSql} AND ${isNotFormatFailureSql}
-                             AND NOT ${isThrottledSql})::integer AS failed_today,
+          count(*) FILTER (WHERE ${isInLastDaySql} AND ${isFailedRequestSql})::integer AS failed_today,
           avg(a.duration) FILTER (WHERE a.started_at > clock_timestamp() - interval '5 minutes')::float8 AS recent_ms,
           bool_or(${isThrottledSql} AND a.started_at > clock_timestamp() - interval '5 minutes') AS is_throttling,
           (SELECT ${attemptJsonSql} FROM (SELECT * FROM newest a ORDER BY a.started_at DESC LIMIT 1) a) AS last,
           (SELECT ${attemptJsonSql}
              FROM (SELECT * FROM newest a
-                    WHERE NOT ${isAcceptedSql} AND ${isRequestSql}
+                    WHERE ${isFailedRequestSql}
                     ORDER BY a.started_at DESC LIMIT 1) a) AS last_failure,
-          (SELECT max(a.started_at + coalesce(a.duration, 0) * interval '1 ms') FILTER (WHERE ${isAcceptedSql})
-                  >= coalesce(max(a.started_at) FILTER (WHERE NOT ${isAcceptedSql} AND NOT ${isThrottledSql}),
-                              '-infinity')
-             FROM requests a) AS has_accepted_last,
+          max(a.started_at + coalesce(a.duration, 0) * interval '1 ms') FILTER (WHERE ${isAcceptedSql})
+            >= coalesce(max(a.started_at) FILTER (WHERE ${isFailedRequestSql}), '-infinity') AS has_accepted_last,
           CASE WHEN (SELECT bool_or(${isAcceptedSql}) AND bool_or(a.status > 299) FROM requests a) THEN (
             SELECT jsonb_agg(jsonb_build_array(m.type, a.message_id, a.status,
                                                round(extract(epoch FROM a.started_at) * 1000), ${isThrottledSql})
@@ -59,8 +49,8 @@ const recentAttemptsSql = (schema: string): string => `
              WHERE ${isAcceptedSql} OR ${subscribesSql('m.type')}) END AS requests
      FROM newest a`;
 
-/** SQL condition: the delivery `d` goes to the endpoint `wanted` of the tenant $1. */
-const goesToEndpointSql = `d.channel = '${webhooksChannel}' AND d.lane = wanted.id::text AND d.tenant = $1`;
+/** The SQL expressions for the endpoint `wanted` of the tenant $1. */
+const wantedEndpoint = { endpoint: 'wanted.id', tenant: '$1', subscription: 'e.event_types' };
 
 /** SQL for the time since which the delivery `d` has waited for its first attempt. It is null after that attempt. */
 const untriedSinceSql = 'CASE WHEN d.attempts = d.attempts_at_retry THEN coalesce(d.retried_at, d.created_at) END';
@@ -69,21 +59,17 @@ const untriedSinceSql = 'CASE WHEN d.attempts = d.attempts_at_retry THEN coalesc
 const isLateSql = `d.untried_since < clock_timestamp() - interval '1 minute'`;
 
 /** Selects the pending deliveries of the endpoint `wanted`, and whether an earlier message blocks each. */
-const waitingDeliveriesSql = (schema: string): string =>
-  pendingInLane('wanted.id::text')
-    .map(
-      (where) => `SELECT ${untriedSinceSql} AS untried_since,
-                         CASE WHEN d.ordering_key IS NULL THEN false ELSE ${isBlocked(schema)} END AS is_blocked
-                    FROM ${schema}.deliveries d WHERE ${where} AND ${goesToEndpointSql}`,
-    )
-    .join(' UNION ALL ');
+function waitingDeliveriesSql(schema: string): string {
+  const columns = `${untriedSinceSql} AS untried_since,
+                   CASE WHEN d.ordering_key IS NULL THEN false ELSE ${isBlocked(schema)} END AS is_blocked`;
+  return missedDeliveriesSql(schema, 'waiting', columns, wantedEndpoint);
+}
 
 /** Reads a summary row for each endpoint. $1 tenant · $2 endpoints */
 const summariesSql = (schema: string): string => `
 SELECT wanted.id, recent.*, waiting.*,
        (SELECT count(*)::integer
-          FROM (SELECT FROM ${schema}.deliveries d
-                 WHERE d.status = 'failed' AND ${goesToEndpointSql} LIMIT ${maxCountedDeliveries + 1}) d) AS failed
+          FROM (${missedDeliveriesSql(schema, 'failed', '', wantedEndpoint)}) d) AS failed
   FROM unnest($2::uuid[]) AS wanted (id)
   LEFT JOIN ${schema}.webhook_endpoints e ON e.id = wanted.id
  CROSS JOIN LATERAL (${recentAttemptsSql(schema)}) recent
@@ -91,7 +77,7 @@ SELECT wanted.id, recent.*, waiting.*,
    SELECT count(*)::integer AS waiting, count(*) FILTER (WHERE d.is_blocked)::integer AS blocked,
           min(d.untried_since) FILTER (WHERE ${isLateSql} AND NOT d.is_blocked) AS behind_since,
           min(d.untried_since) FILTER (WHERE ${isLateSql} AND d.is_blocked) AS blocked_since
-     FROM (${waitingDeliveriesSql(schema)} LIMIT ${maxCountedDeliveries + 1}) d) waiting`;
+     FROM (${waitingDeliveriesSql(schema)}) d) waiting`;
 
 /** The figures of one endpoint's attempts and deliveries, as {@link summariesSql} returns them. */
 interface SummaryRow {
@@ -141,7 +127,7 @@ export class EndpointSummaries {
         disabledAt: row.disabled_at,
         failingSince: row.failing_since,
         behindSince: figures.behind_since,
-        blocked: Math.min(figures.blocked, maxCountedDeliveries),
+        blocked: Math.min(figures.blocked, maxCountedMissed),
         blockedSince: figures.blocked_since,
         recentMs: figures.recent_ms,
         hasRateLimit: row.per_second !== null,
@@ -150,9 +136,9 @@ export class EndpointSummaries {
         hasAcceptedLast: figures.has_accepted_last === true,
         requests: figures.requests ?? [],
         lastFailure: figures.last_failure ? this.details.toAttemptView(figures.last_failure) : undefined,
-        waiting: Math.min(figures.waiting, maxCountedDeliveries),
-        failed: Math.min(figures.failed, maxCountedDeliveries),
-        capped: Math.max(figures.waiting, figures.failed) > maxCountedDeliveries,
+        waiting: Math.min(figures.waiting, maxCountedMissed),
+        failed: Math.min(figures.failed, maxCountedMissed),
+        capped: Math.max(figures.waiting, figures.failed) > maxCountedMissed,
       }),
     };
   }

@@ -1,4 +1,6 @@
 import { NamedSql } from '../../../../queue/src';
+import { subscribesSql } from '../catalog/subscription';
+import { isFailedRequestSql } from '../log/attempt-statistics';
 
 /** SQL for the `Health` of an endpoint `e`. */
 export const healthSql = `jsonb_build_object('version', e.version, 'disabledFor', e.disabled_reason,
@@ -18,4 +20,22 @@ UPDATE ${schema}.webhook_endpoints e
     AS n (version integer, "disabledFor" text, "failingSince" float8, warnings integer)
  WHERE e.id = $id::text::uuid AND ${healthSql} = $before::text::jsonb
 RETURNING 1 AS changed`,
+);
+
+/** How many of an endpoint's newest attempts decide whether unsubscribing has ended its failures. */
+const maxCheckedAttempts = 1_000;
+
+/** Tells whether all requests that an endpoint has failed since its last success had types outside a subscription. */
+export const failsOnlyUnsubscribedSql = new NamedSql(
+  ['tenant', 'id', 'eventTypes'],
+  (schema) => `
+WITH newest AS MATERIALIZED (
+  SELECT * FROM ${schema}.webhook_attempts a
+   WHERE a.endpoint_id = $id ORDER BY a.message_id DESC, a.started_at DESC LIMIT ${maxCheckedAttempts})
+SELECT bool_and(NOT ${subscribesSql('m.type', '$eventTypes::text[]')}) AS is_over
+  FROM newest a
+ CROSS JOIN LATERAL (
+    SELECT m.type FROM ${schema}.webhook_messages m WHERE m.tenant = $tenant AND m.id = a.message_id LIMIT 1) m
+ WHERE ${isFailedRequestSql}
+   AND a.started_at >= (SELECT coalesce(max(started_at), '-infinity') FROM newest WHERE status BETWEEN 200 AND 299)`,
 );

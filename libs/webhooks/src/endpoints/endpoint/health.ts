@@ -18,8 +18,11 @@ export interface Health {
   readonly warnings: number;
 }
 
-/** A change by a customer that affects an endpoint's health. `moved` means that the URL or the headers changed. */
-export type CustomerAction = { readonly type: 'moved' | 'enabled' | 'disabled' };
+/**
+ * A change by a customer that affects an endpoint's health. `moved` means that the URL or the headers changed, and
+ * `unsubscribed` that the endpoint no longer wants any of the types that have failed.
+ */
+export type CustomerAction = { readonly type: 'moved' | 'unsubscribed' | 'enabled' | 'disabled' };
 
 /** How a request ended. `seen` is the endpoint's health when it began. */
 export interface RequestResult {
@@ -51,6 +54,8 @@ export function nextHealth(health: Health, event: CustomerAction | RequestResult
     case 'moved':
       // A disabled endpoint keeps `failingSince`, because the customer resends the messages from that time on.
       return disabledFor === null ? repaired : { ...health, version: version + 1 };
+    case 'unsubscribed':
+      return disabledFor === null ? working : health;
     case 'disabled':
       return disabledFor === null ? { ...health, disabledFor: 'manual' } : health;
     case 'accepted':

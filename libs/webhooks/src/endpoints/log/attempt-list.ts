@@ -3,6 +3,7 @@ import { NamedSql } from '../../../../queue/src';
 import { WebhookInputError } from '../../core/errors';
 import { messageIdOf, messageIdPattern, uuidOf } from '../../core/sign/values';
 import { type AttemptDetails, attemptJsonSql, type AttemptJson } from './attempt-details';
+import { isFailedRequestSql } from './attempt-statistics';
 import type { EndpointAttempt, WebhookPage } from '../message/message-views';
 import type { TenantTables } from '../message/tenant-tables';
 
@@ -45,7 +46,7 @@ SELECT a.message_id, m.type, m.subject, a.started_at, ${attemptJsonSql} AS attem
   FROM (SELECT *
           FROM ${schema}.webhook_attempts a
          WHERE a.endpoint_id = $endpoint
-           AND (NOT $onlyFailed::boolean OR a.status IS NULL OR a.status NOT BETWEEN 200 AND 299)
+           AND (NOT $onlyFailed::boolean OR ${isFailedRequestSql})
            AND a.message_id BETWEEN $endMessage::uuid AND $startMessage::uuid
            AND (a.message_id, a.started_at) < ($startMessage::uuid, $startAt::timestamptz)
            AND (a.message_id, a.started_at) >= ($endMessage::uuid, $endAt::timestamptz)

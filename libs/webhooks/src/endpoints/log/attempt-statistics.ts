@@ -44,6 +44,9 @@ const maxCountedAttempts = 10_000;
 /** SQL: an attempt `a` was a request whose result says something about the endpoint. */
 export const isRequestSql = `(coalesce(a.error, '') NOT IN ('disabled', 'interrupted') AND NOT ${isThrottledSql})`;
 
+/** SQL: an attempt `a` was such a request, and the endpoint didn't accept it. */
+export const isFailedRequestSql = `(${isRequestSql} AND coalesce(a.status NOT BETWEEN 200 AND 299, true))`;
+
 /**
  * Aggregates an endpoint's requests: a row for each bucket that has any, and a total with a null `step`. Times are in
  * ms.

@@ -29,6 +29,24 @@ const toCsvLine = (cells: readonly string[]): string => `${cells.map(toCsvCell).
 /** Formats a time in UTC so that spreadsheets recognize it. They don't recognize the ISO format. */
 const toSpreadsheetTime = (at: Date | undefined): string => at?.toISOString().slice(0, 19).replace('T', ' ') ?? '';
 
+/** Returns a line for each endpoint of a message. One whose endpoints all were removed after accepting it has one line. */
+function messageLines(
+  { id, createdAt, type, subject = '', key = '', endpoints, notSentToRemoved = [] }: MessageSummary,
+  descriptions: ReadonlyMap<string, string>,
+): string[] {
+  const message = [id, toSpreadsheetTime(createdAt), type, subject, key];
+  const atEndpoints = [
+    ...endpoints.map(({ endpointId, state, nextAttemptAt }) => [
+      endpointId,
+      descriptions.get(endpointId) ?? '',
+      state,
+      toSpreadsheetTime(nextAttemptAt),
+    ]),
+    ...notSentToRemoved.map((endpointId) => [endpointId, '', 'not_sent', '']),
+  ];
+  return (atEndpoints.length > 0 ? atEndpoints : [['', '', '', '']]).map((cells) => toCsvLine([...message, ...cells]));
+}
+
 /**
  * Yields a CSV file as in RFC 4180, with a line for each message at each endpoint. It reads the next page when the last
  * one has been consumed, and holds no connection in between.
@@ -43,19 +61,7 @@ export async function* messagesAsCsv(
   // Without the byte order mark, Excel doesn't read UTF-8.
   yield `\ufeff${toCsvLine(csvHeader)}`;
   for (let page = first; ; page = await readPage(page.next)) {
-    const lines = page.items.flatMap(({ id, createdAt, type, subject = '', key = '', endpoints }) => {
-      const message = [id, toSpreadsheetTime(createdAt), type, subject, key];
-      if (endpoints.length === 0) return [toCsvLine([...message, '', '', '', ''])];
-      return endpoints.map(({ endpointId, state, nextAttemptAt }) =>
-        toCsvLine([
-          ...message,
-          endpointId,
-          descriptions.get(endpointId) ?? '',
-          state,
-          toSpreadsheetTime(nextAttemptAt),
-        ]),
-      );
-    });
+    const lines = page.items.flatMap((message) => messageLines(message, descriptions));
     if (lines.length > 0) yield lines.join('');
     if (page.next === undefined) return;
   }

@@ -1,5 +1,8 @@
+import { NIL } from 'uuid';
 import { parseUuid } from '../../../../options/src';
 import { NamedSql, webhookErrors } from '../../../../queue/src';
+import { subscribesSql } from '../catalog/subscription';
+import { needsSubscriptionSql } from '../message/missed.sql';
 import { isBlockingSql } from '../message/order.sql';
 import { read } from '../../core/read';
 import { WebhookInputError, WebhookNotFoundError } from '../../core/errors';
@@ -21,41 +24,47 @@ const maxScannedMessages = 1_000;
 /**
  * Selects the state of the message `m` at each endpoint, which is that of its newest delivery. When a delivery is
  * deleted, a trigger stores its outcome with the message. The log of attempts may have gaps, so it only decides for
- * deliveries that were deleted before the trigger existed.
+ * deliveries that were deleted before the trigger existed. A removed endpoint is included if it never got the message.
  */
 const endpointStatesSql = (schema: string): string => `
   SELECT coalesce(jsonb_agg(jsonb_build_object(
-           'endpointId', e.id,
+           'endpointId', coalesce(e.id::text, d.lane),
            'dueAt', d.due_at,
            'isFiltered', d.status = 'cancelled' AND d.last_error = '${webhookErrors.filtered}',
-           'state', CASE WHEN d.status = 'pending' THEN 'waiting'
-                         WHEN d.status = 'succeeded' OR a.status BETWEEN 200 AND 299 THEN 'accepted'
+           'isRemoved', e.id IS NULL,
+           'isUnsubscribed', s.is_unsubscribed,
+           'state', CASE WHEN d.status = 'succeeded' OR a.status BETWEEN 200 AND 299 THEN 'accepted'
+                         WHEN e.id IS NULL OR s.is_unsubscribed THEN 'not_sent'
+                         WHEN d.status = 'pending' THEN 'waiting'
                          WHEN d.last_error = 'test_failed' THEN 'failed'
-                         WHEN d.status = 'cancelled'
-                           OR d.last_error IN ('${webhookErrors.endpointDisabled}', '${webhookErrors.endpointDeleted}')
-                           OR a.error = 'disabled' THEN 'not_sent'
-                         ELSE 'failed' END) ORDER BY e.id), '[]') AS endpoints
+                         WHEN d.status = 'cancelled' THEN 'not_sent'
+                         ELSE 'failed' END) ORDER BY e.id, d.lane), '[]') AS endpoints
     FROM own e
-    LEFT JOIN (SELECT DISTINCT ON (d.lane) d.lane, d.status, d.last_error,
+    FULL JOIN (SELECT DISTINCT ON (d.lane) d.lane, d.status, d.last_error, d.needs_subscription,
                       CASE WHEN d.status = 'pending' THEN d.due_at END AS due_at
-                 FROM (SELECT d.id, d.lane, d.status, d.last_error, d.due_at
+                 FROM (SELECT d.id, d.lane, d.status, d.last_error, d.due_at,
+                              ${needsSubscriptionSql} AS needs_subscription
                          FROM ${schema}.deliveries d
                         WHERE d.id = ANY (m.deliveries)
                         UNION ALL
-                       SELECT o.key::uuid, o.value->>0, replace(o.value->>1, 'pending', 'cancelled'), o.value->>2, NULL
+                       SELECT o.key::uuid, o.value->>0, replace(o.value->>1, 'pending', 'cancelled'), o.value->>2,
+                              NULL, o.value->>2 IS DISTINCT FROM 'test_failed'
                          FROM jsonb_each(m.outcomes) o) d
                 ORDER BY d.lane, d.id DESC) d ON d.lane = e.id::text
-    LEFT JOIN LATERAL (SELECT a.status, a.error, a.started_at
+   CROSS JOIN LATERAL (SELECT d.status <> 'succeeded' AND d.needs_subscription
+                              AND NOT ${subscribesSql('m.type')} AS is_unsubscribed) s
+    LEFT JOIN LATERAL (SELECT a.status, a.started_at
                          FROM ${schema}.webhook_attempts a
                         WHERE d.status IS NULL AND a.endpoint_id = e.id AND a.message_id = m.id
                         ORDER BY a.started_at DESC
                         LIMIT 1) a ON true
-   WHERE d.status IS NOT NULL OR a.started_at IS NOT NULL`;
+   WHERE (d.status IS NOT NULL OR a.started_at IS NOT NULL)
+     AND (e.id IS NOT NULL OR ($endpoint::uuid IS NULL AND d.status <> 'succeeded'))`;
 
-/** Defines the CTE `own`, with the ids of the endpoints of `$tenant`. `$endpoint` is one of them, or null for all. */
+/** Defines the CTE `own`, with the endpoints of `$tenant`. `$endpoint` is one of them, or null for all. */
 const tenantEndpointsCteSql = (schema: string): string => `
 own AS MATERIALIZED (
-  SELECT e.id
+  SELECT e.id, e.event_types
     FROM ${schema}.webhook_endpoints e
    WHERE e.tenant = $tenant
      AND ($endpoint::uuid IS NULL OR e.id = $endpoint)
@@ -147,6 +156,8 @@ interface MessageRow {
     readonly state: MessageState;
     readonly dueAt: string | null;
     readonly isFiltered: boolean | null;
+    readonly isRemoved: boolean;
+    readonly isUnsubscribed: boolean | null;
   }[];
 }
 
@@ -156,19 +167,26 @@ interface MessageDetailRow extends MessageRow {
   readonly attempts: Readonly<Record<string, readonly AttemptJson[]>>;
 }
 
-const toMessageSummary = ({ id, type, subject, key, endpoints }: MessageRow): MessageSummary => ({
-  id: messageIdOf(id),
-  type,
-  subject: subject ?? undefined,
-  key: key ?? undefined,
-  createdAt: timeOfUuid(id),
-  endpoints: endpoints.map(({ endpointId, state, dueAt, isFiltered }) => ({
-    endpointId,
-    state,
-    nextAttemptAt: dueAt === null ? undefined : new Date(dueAt),
-    ...(isFiltered && { filtered: true }),
-  })),
-});
+function toMessageSummary({ id, type, subject, key, endpoints }: MessageRow): MessageSummary {
+  const removed = endpoints.filter(({ isRemoved }) => isRemoved).map(({ endpointId }) => endpointId);
+  return {
+    id: messageIdOf(id),
+    type,
+    subject: subject ?? undefined,
+    key: key ?? undefined,
+    createdAt: timeOfUuid(id),
+    endpoints: endpoints
+      .filter(({ isRemoved }) => !isRemoved)
+      .map(({ endpointId, state, dueAt, isFiltered, isUnsubscribed }) => ({
+        endpointId,
+        state,
+        nextAttemptAt: dueAt === null || isUnsubscribed ? undefined : new Date(dueAt),
+        ...(isFiltered && { filtered: true }),
+        ...(isUnsubscribed && { unsubscribed: true }),
+      })),
+    ...(removed.length > 0 && { notSentToRemoved: removed }),
+  };
+}
 
 /** The values that the `state` filter of the message list accepts. */
 export const filterableStates = ['waiting', 'accepted', 'failed', 'not_sent', 'blocking'] as const;
@@ -213,7 +231,7 @@ export class MessageLog {
     const end = smallestUuidAt(until, maxUuid);
     const cursor = before === undefined ? end : decodeCursor(before);
     const last = cursor < end ? cursor : end;
-    const first = smallestUuidAt(from, '00000000-0000-0000-0000-000000000000');
+    const first = smallestUuidAt(from, NIL);
     read.span(from, until);
     const usesTypeIndex = type !== undefined && subject === null;
     const matches = search ?? (usesTypeIndex ? [['type', type] as const] : undefined);
@@ -253,6 +271,21 @@ export class MessageLog {
     });
   }
 
+  /** Reads messages of a tenant by their UUIDs, newest first, with their states at one of its endpoints. */
+  async readMany(tenant: string, endpoint: string, ids: readonly string[]): Promise<MessageSummary[]> {
+    const noFilter = {
+      last: maxUuid,
+      first: NIL,
+      scanLimit: null,
+      type: null,
+      states: null,
+      limit: null,
+      subject: null,
+    };
+    const rows: MessageRow[] = await this.tables.database.rows(listMessagesSql, { ...noFilter, tenant, endpoint, ids });
+    return rows.map(toMessageSummary);
+  }
+
   /**
    * Reads one message of a tenant, with its decrypted body and its attempts.
    *
@@ -282,7 +315,7 @@ export class MessageLog {
  *
  * @throws WebhookInputError
  */
-function decodeCursor(before: string): string {
+export function decodeCursor(before: string): string {
   if (messageIdPattern.test(before)) return uuidOf(before);
   throw new WebhookInputError('cursor', 'the `next` of another page', 'before');
 }

@@ -67,3 +67,15 @@ export async function findMessages(
   const rows: { id: string }[] = await run(new NamedSql(Object.keys(values), () => sql), values);
   return rows.map(({ id }) => id);
 }
+
+/** How many of a tenant's newest messages are searched for a part of a subject or key, which no index serves. */
+const maxMessagesForSuggestion = 1_000;
+
+/** Selects the newest subject or key of a tenant that contains a text, in any case. $1 tenant · $2 text */
+export const containingNameSql = (schema: string): string => `
+SELECT name
+  FROM (SELECT m.subject, m.key FROM ${schema}.webhook_messages m
+         WHERE m.tenant = $1 ORDER BY m.id DESC LIMIT ${maxMessagesForSuggestion}) m
+ CROSS JOIN LATERAL (VALUES (m.subject), (m.key)) AS names (name)
+ WHERE strpos(lower(name), lower($2 COLLATE "C")) > 0
+ LIMIT 1`;

@@ -1,3 +1,6 @@
+/** How many messages one page of a list has. */
+export const messagesPerPage = 50;
+
 /** One page of a list. */
 export interface WebhookPage<T> {
   readonly items: readonly T[];
@@ -93,8 +96,8 @@ export interface EndpointAttempt extends WebhookAttempt {
 }
 
 /**
- * A message's state at one endpoint. `not_sent` means that it was cancelled or filtered, or that the endpoint was
- * disabled or had unsubscribed when it was due.
+ * A message's state at one endpoint. `failed` includes messages that were due while the endpoint was disabled.
+ * `not_sent` means that it was cancelled or filtered, or that the endpoint has unsubscribed from its type.
  */
 export type MessageState = 'waiting' | 'accepted' | 'failed' | 'not_sent';
 
@@ -112,6 +115,8 @@ export interface MessageAtEndpoint {
   readonly skipped?: true;
   /** Set if the message is `not_sent` because the `filter` of the endpoint's format refused it. */
   readonly filtered?: true;
+  /** Set if the message is `not_sent`, and the endpoint doesn't subscribe to its type now. */
+  readonly unsubscribed?: true;
 }
 
 /** A published message in a list, with its state at each endpoint. */
@@ -126,6 +131,8 @@ export interface MessageSummary {
   readonly createdAt: Date;
   /** The message's state at each endpoint that still exists. */
   readonly endpoints: readonly MessageAtEndpoint[];
+  /** The ids of the endpoints that were removed before they accepted the message. The filter `not_sent` finds it. */
+  readonly notSentToRemoved?: readonly string[];
 }
 
 /** A published message with its body and its attempts. */

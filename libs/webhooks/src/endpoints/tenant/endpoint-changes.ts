@@ -24,7 +24,7 @@ import {
   type ShownSecrets,
   revealSecret,
 } from '../endpoint/secrets';
-import { storedSubscription } from '../catalog/subscription';
+import { dropsTypes, storedSubscription } from '../catalog/subscription';
 import { WebhookInputError, WebhookStateError } from '../../core/errors';
 import { read } from '../../core/read';
 import { idempotentCallDigest, hashValues } from './repeats';
@@ -143,8 +143,10 @@ export async function updateEndpoint(
   await scope.takePermit('changes');
   const { url, eventTypes, metadata, description, perSecond, ordered } = settings;
   let newContent: StoredEndpoint['content'];
+  let oldSubscription: readonly string[] = [];
   const row = await scope.updateEndpoint(id, (old, content) => {
     refuseFixedChanges(settings, toEndpointView(old, content, scope.parts.disableAfterMs));
+    oldSubscription = old.event_types;
     const format = content.format && { ...content.format, metadata: metadata ?? content.format.metadata };
     newContent = {
       ...content,
@@ -161,6 +163,8 @@ export async function updateEndpoint(
       content: newContent,
     };
   });
+  // A running recovery has chosen its messages by the old subscription.
+  if (dropsTypes(oldSubscription, row.event_types)) await scope.runExclusive(() => scope.parts.recoveries.stop(row));
   return toEndpointView(row, newContent, scope.parts.disableAfterMs);
 }
 

@@ -1,20 +1,19 @@
 import {
   type BeginOptions,
-  type DeliveryConditions,
   type DeliveryOperations,
   type Duration,
   InvalidRequestError,
   type Operation,
 } from '../../../../deliveries/src';
-import { ofTenant } from '../../../../operations/src';
-import { type EndpointIdentity, type EndpointRow, type EndpointStore } from '../endpoint/endpoint-store';
+import { type EndpointRow, type EndpointStore } from '../endpoint/endpoint-store';
 import { WebhookInputError } from '../../core/errors';
 import type { FailedCount, ResendProgress, TimeSpan } from '../message/message-views';
-import { webhooksChannel } from '../../../../queue/src';
+import { missedConditions } from './missed-messages';
 
 /** Counts the failed messages of an endpoint, and sends them again with an operation of the queue. */
 export class FailedMessages {
   constructor(
+    private readonly schema: string,
     private readonly operations: DeliveryOperations,
     private readonly store: EndpointStore,
   ) {}
@@ -24,9 +23,9 @@ export class FailedMessages {
    *
    * @throws WebhookInputError
    */
-  async count(endpoint: EndpointIdentity, span: TimeSpan): Promise<FailedCount> {
+  async count(endpoint: EndpointRow, span: TimeSpan): Promise<FailedCount> {
     const { count, capped, asOf } = await withInputErrors(() =>
-      this.operations.preview('retry', failedDeliveryConditions(endpoint, span)),
+      this.operations.preview('retry', missedConditions(this.schema, endpoint, 'failed', span)),
     );
     return { count, capped, asOf };
   }
@@ -37,11 +36,11 @@ export class FailedMessages {
    * @returns the number of messages
    * @throws WebhookInputError
    */
-  async resend(endpoint: EndpointIdentity, span: TimeSpan, asOf: Date, over: Duration | undefined): Promise<number> {
+  async resend(endpoint: EndpointRow, span: TimeSpan, asOf: Date, over: Duration | undefined): Promise<number> {
     // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
     const options: BeginOptions = { actor: 'tenant', asOf, ...(over !== undefined && { over }) };
     const { id, expected } = await withInputErrors(() =>
-      this.operations.begin('retry', failedDeliveryConditions(endpoint, span), options),
+      this.operations.begin('retry', missedConditions(this.schema, endpoint, 'failed', span), options),
     );
     await this.store.saveLastResend(endpoint, id);
     return expected;
@@ -72,22 +71,6 @@ function toResendProgress({ status, expected, done, skipped, gaveUp, startedAt, 
     endedAt: endedAt ?? undefined,
   };
 }
-
-/**
- * Returns the conditions that select an endpoint's failed deliveries. They include the tenant, because another one may
- * have had an endpoint with this id.
- */
-export const failedDeliveryConditions = (
-  { id, tenant }: EndpointIdentity,
-  { from, until }: TimeSpan,
-): DeliveryConditions => ({
-  channel: webhooksChannel,
-  lane: id,
-  status: 'failed',
-  ...{ [ofTenant]: tenant },
-  ...(from && { from }),
-  ...(until && { until }),
-});
 
 /**
  * Runs an operation of the queue, and reports its invalid arguments as errors of the tenant's input.

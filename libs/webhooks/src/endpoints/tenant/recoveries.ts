@@ -1,12 +1,15 @@
 import type { DeliveryConditions, DeliveryOperations, Duration } from '../../../../deliveries/src';
-import { causeOf, ofTenant } from '../../../../operations/src';
+import { causeOf } from '../../../../operations/src';
 import { isBehind, NamedSql, webhooksChannel } from '../../../../queue/src';
-import { hourMs } from '../../../../utils/src';
-import { type EndpointIdentity } from '../endpoint/endpoint-store';
+import { dayMs, hourMs, secondMs } from '../../../../utils/src';
+import { read } from '../../core/read';
+import type { EndpointIdentity, EndpointRow } from '../endpoint/endpoint-store';
 import { toAttemptReason, toTlsProblem } from '../log/attempt-reason';
 import type { TimeSpan, WebhookAttempt } from '../message/message-views';
 import type { TenantTables } from '../message/tenant-tables';
-import { withInputErrors, failedDeliveryConditions } from './failed-messages';
+import { missedStates } from '../message/missed.sql';
+import { withInputErrors } from './failed-messages';
+import { missedConditions, type MissedFilter } from './missed-messages';
 import type { Repeatable } from '../endpoint/endpoint-views';
 
 /** How far `recover` has come. `count` is the sum of the four other numbers. */
@@ -14,8 +17,8 @@ export interface Recovery {
   /**
    * - `sending`
    * - `done`: every message was sent. `failed` says how many of them were not accepted
-   * - `stopped`: some were not sent, because the endpoint keeps failing, an earlier message blocks them, or an operator
-   *   intervened
+   * - `stopped`: some were not sent, because the endpoint keeps failing, an earlier message blocks them, a person stopped
+   *   it, or the endpoint has unsubscribed from a type
    */
   readonly state: 'sending' | 'done' | 'stopped';
   readonly count: number;
@@ -37,14 +40,46 @@ export interface Recovery {
  * sent.
  */
 export interface RecoveryOptions extends TimeSpan, Repeatable {
-  /** How long sending takes, at most 24 hours. Default: 25 messages per second, in at most an hour. */
+  /**
+   * How long sending takes, at most 24 hours. Default: at the endpoint's `perSecond`, or else 25 messages per second,
+   * in at most an hour.
+   */
   readonly spreadOver?: Duration;
 }
 
-/** The default pace of a recovery: 25 messages per second. */
-const msPerMessage = 40;
-/** The longest time over which a recovery is spread, unless the caller sets `spreadOver`. */
-const maxDefaultSpreadMs = hourMs;
+/** The pace of a recovery at an endpoint without a rate limit. */
+const defaultPerSecond = 25;
+
+/**
+ * Returns how long a recovery takes, unless the caller sets `spreadOver`. It queues messages no faster than the
+ * endpoint's limit lets them leave, so that a stop keeps the rest back.
+ */
+function defaultSpreadMs(count: number, perSecond: number | null): number {
+  const maxMs = perSecond === null ? hourMs : dayMs;
+  return Math.min(maxMs, Math.ceil((count * secondMs) / (perSecond ?? defaultPerSecond)));
+}
+
+/** One of the operations that a recovery begins. */
+interface RecoveryStep {
+  readonly kind: 'send' | 'retry';
+  readonly conditions: DeliveryConditions;
+}
+
+/** SQL for the ids of the operations of an endpoint's last recovery. $1 tenant · $2 endpoint */
+const lastRecoverySql = (schema: string): string =>
+  `(SELECT e.last_recovery FROM ${schema}.webhook_endpoints e WHERE e.tenant = $1 AND e.id = $2::uuid)::uuid[]`;
+
+/** Reads the operations of an endpoint's last recovery, oldest first. $1 tenant · $2 endpoint */
+const recoveryOperationsSql = (schema: string): string => `
+SELECT o.id, o.started_at, o.ended_at IS NULL AS is_active FROM ${schema}.delivery_operations o
+ WHERE o.id = ANY (${lastRecoverySql(schema)}) ORDER BY o.started_at`;
+
+/** A row of {@link recoveryOperationsSql}. */
+interface RecoveryOperationRow {
+  readonly id: string;
+  readonly started_at: Date;
+  readonly is_active: boolean;
+}
 
 /** Stores the ids of the operations of an endpoint's newest recovery. */
 const saveLastRecoverySql = new NamedSql(
@@ -64,8 +99,7 @@ WITH whole AS MATERIALIZED (
   SELECT array_agg(o.id) AS ids, min(o.started_at) AS started_at, bool_or(o.ended_at IS NULL) AS is_queuing,
          max(o.ended_at) AS queued_at, bool_or(o.status = 'stopped') AS was_stopped
     FROM ${schema}.delivery_operations o
-   WHERE o.id = ANY ((SELECT e.last_recovery FROM ${schema}.webhook_endpoints e
-                       WHERE e.tenant = $1 AND e.id = $2::uuid)::uuid[])
+   WHERE o.id = ANY (${lastRecoverySql(schema)})
   HAVING max(coalesce(o.ended_at, 'infinity')) > clock_timestamp() - interval '1 day'
 ), message AS MATERIALIZED (
   SELECT CASE WHEN d.status IS NULL THEN 'deleted'
@@ -131,17 +165,11 @@ export class Recoveries {
    *
    * @throws WebhookInputError
    */
-  async begin(endpoint: EndpointIdentity, { from, until, spreadOver }: RecoveryOptions): Promise<Recovery> {
+  async begin(endpoint: EndpointRow, { spreadOver, ...filter }: RecoveryOptions & MissedFilter): Promise<Recovery> {
+    read.span(filter.from && read.time(filter.from, 'from'), filter.until && read.time(filter.until, 'until'));
     const earlier = await this.progress(endpoint);
     if (earlier?.state === 'sending') return earlier;
-    const waiting: DeliveryConditions = {
-      channel: webhooksChannel,
-      lane: endpoint.id,
-      status: 'pending',
-      ...{ [ofTenant]: endpoint.tenant },
-    };
-    const failed = failedDeliveryConditions(endpoint, { ...(from && { from }), ...(until && { until }) });
-    const ids = await withInputErrors(() => this.beginOperations(waiting, failed, spreadOver));
+    const ids = await withInputErrors(() => this.beginOperations(endpoint, filter, spreadOver));
     if (ids.length === 0) return emptyRecovery();
     const { database } = this.tables;
     await database.transaction(
@@ -153,23 +181,27 @@ export class Recoveries {
 
   /** Starts one operation for the waiting deliveries and one for the failed ones, if any match. Returns their ids. */
   private async beginOperations(
-    waiting: DeliveryConditions,
-    failed: DeliveryConditions,
+    endpoint: EndpointRow,
+    filter: MissedFilter,
     spreadOver: Duration | undefined,
   ): Promise<string[]> {
-    const sendWaiting = { kind: 'send', conditions: waiting } as const;
-    const retryFailed = { kind: 'retry', conditions: failed } as const;
-    const count = async ({ kind, conditions }: typeof sendWaiting | typeof retryFailed): Promise<number> =>
+    // Waiting ones come first, because those that the second operation queues must not get an extra attempt as well.
+    const steps = missedStates
+      .filter((state) => filter.state === undefined || state === filter.state)
+      .map((state): RecoveryStep => ({
+        kind: state === 'waiting' ? 'send' : 'retry',
+        conditions: missedConditions(this.tables.schema, endpoint, state, filter),
+      }));
+    const count = async ({ kind, conditions }: RecoveryStep): Promise<number> =>
       (await this.operations.preview(kind, conditions)).count;
     let over = spreadOver;
     if (over === undefined || over === null) {
-      const waitingCount = await count(sendWaiting);
-      const failedCount = await count(retryFailed);
-      over = Math.min(maxDefaultSpreadMs, (waitingCount + failedCount) * msPerMessage);
+      let total = 0;
+      for (const step of steps) total += await count(step);
+      over = defaultSpreadMs(total, endpoint.per_second);
     }
     const ids: string[] = [];
-    // Waiting ones come first, because those that the second operation queues must not get an extra attempt as well.
-    for (const step of [sendWaiting, retryFailed]) {
+    for (const step of steps) {
       // Count again, since a waiting message may have failed meanwhile.
       if ((await count(step)) > 0) {
         // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
@@ -178,6 +210,20 @@ export class Recoveries {
       }
     }
     return ids;
+  }
+
+  /**
+   * Stops an endpoint's recovery. The messages that it has queued are still sent.
+   *
+   * @param startedAt the start of the recovery that is meant. A later one goes on
+   */
+  async stop({ id, tenant }: EndpointIdentity, startedAt?: Date): Promise<void> {
+    const { database, schema } = this.tables;
+    const rows = await database.rows<RecoveryOperationRow>(recoveryOperationsSql(schema), [tenant, id]);
+    if (startedAt && rows[0]?.started_at.getTime() !== startedAt.getTime()) return;
+    for (const operation of rows.filter(({ is_active }) => is_active)) {
+      await this.operations.stop(operation.id, { actor: 'tenant' });
+    }
   }
 
   /** Returns the progress of an endpoint's last recovery, or undefined if there was none in the last day. */

@@ -18,25 +18,27 @@ import { WebhookInputError, WebhookStateError } from '../../core/errors';
 import { attemptStatistics, type EndpointStatistics, type StatisticsPeriod } from '../log/attempt-statistics';
 import { messagesAsCsv } from '../log/message-csv';
 import { parseSearch } from '../log/message-search';
-import type {
-  EndpointAttempt,
-  FailedCount,
-  MessageDetail,
-  MessageFilter,
-  MessageSummary,
-  ResendProgress,
-  TimeSpan,
-  WebhookPage,
+import {
+  type EndpointAttempt,
+  type FailedCount,
+  type MessageDetail,
+  type MessageFilter,
+  messagesPerPage,
+  type MessageSummary,
+  type ResendProgress,
+  type TimeSpan,
+  type WebhookPage,
 } from '../message/message-views';
 import { read } from '../../core/read';
 import { messageIdOf, uuidOf } from '../../core/sign/values';
 import { createEndpoint, rotateSecret, updateEndpoint } from './endpoint-changes';
-import { emptyRecovery, type Recovery, type RecoveryOptions } from './recoveries';
+import { PortalCalls } from './portal-calls';
+import { recoverEndpoint } from './recover-endpoint';
+import type { Recovery, RecoveryOptions } from './recoveries';
 import { idempotentCallDigest } from './repeats';
 import { type TenantParts, TenantScope } from './tenant-scope';
 
 const endpointsPerPage = 100;
-const messagesPerPage = 50;
 /** How many messages the CSV export reads at a time. */
 const messagesPerChunk = 500;
 
@@ -55,6 +57,11 @@ export class TenantWebhooks {
     origin: ChangeOrigin = { via: 'code', actor: null },
   ) {
     this.scope = new TenantScope(parts, tenant, limited, origin);
+  }
+
+  /** @internal */
+  get forPortal(): PortalCalls {
+    return new PortalCalls(this.scope);
   }
 
   /**
@@ -107,6 +114,7 @@ export class TenantWebhooks {
 
   /**
    * Changes the given settings. After a change of the URL or the headers, waiting messages are sent at once.
+   * Unsubscribing from a type stops a running recovery, and ends `failingSince` if only the dropped types have failed.
    *
    * @throws WebhookNotFoundError, WebhookInputError
    */
@@ -116,7 +124,7 @@ export class TenantWebhooks {
 
   /**
    * Enables an endpoint, and sends its waiting messages at once. Those that failed while it was disabled aren't sent;
-   * see {@link resendFailed}.
+   * see {@link recover}.
    *
    * @throws WebhookNotFoundError
    */
@@ -340,25 +348,14 @@ export class TenantWebhooks {
   }
 
   /**
-   * Sends everything that an endpoint has missed, in the background: its waiting and its failed messages. It tries one
-   * of each first, and stops if the endpoint keeps failing. While an earlier call is still sending, it only returns its
-   * progress.
+   * Sends everything that an endpoint has missed, in the background: its waiting and its failed messages of the types
+   * that it subscribes to. It tries one of each first, and stops if the endpoint keeps failing. While an earlier call
+   * is still sending, it only returns its progress.
    *
    * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint
    */
   async recover(endpointId: string, options: RecoveryOptions = {}): Promise<Recovery> {
-    const { filteredBacklog, recoveries, repeats, turns } = this.parts;
-    const { row, content } = await this.scope.checkAndTakePermit('resends', () =>
-      this.scope.requireEnabled(endpointId),
-    );
-    let begun: Recovery | undefined;
-    await repeats.runOnce(this.tenant, idempotentCallDigest(options, this.tenant, 'recover', row.id), async () => {
-      begun = await turns.run(this.tenant, async () => {
-        if (content) await filteredBacklog.discard({ ...row, ...content });
-        return recoveries.begin(row, options);
-      });
-    });
-    return begun ?? (await this.recovery(row.id)) ?? emptyRecovery();
+    return recoverEndpoint(this.scope, endpointId, options, {});
   }
 
   /**

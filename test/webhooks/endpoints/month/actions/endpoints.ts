@@ -108,8 +108,10 @@ const saveUnchanged: Action = {
 
 async function subscribeTo({ own, endpoint, say }: Turn, eventTypes: Settings['eventTypes']): Promise<void> {
   say(`subscribes ${endpoint.name} to ${listed(eventTypes)}`);
-  await own.update(endpoint.id, { eventTypes });
+  const { failingSince } = await own.update(endpoint.id, { eventTypes });
   endpoint.settings.eventTypes = eventTypes;
+  // The product decides, because its log of attempts may have gaps.
+  if (failingSince === undefined) endpoint.unsubscribedFromFailures();
 }
 
 const subscribe: Action = {

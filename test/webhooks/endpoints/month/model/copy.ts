@@ -82,6 +82,18 @@ export class Copy {
     return `${this.message.name} to ${this.endpoint.name}`;
   }
 
+  /** Whether the endpoint wants it now. The customer's counts and bulk actions leave the others out. */
+  get isWanted(): boolean {
+    return this.message.isTest || this.endpoint.subscribesTo(this.message.type);
+  }
+
+  /** The state that the customer sees. What was due at a disabled endpoint has failed. */
+  get shownState(): MessageState {
+    if (this.state === 'accepted') return 'accepted';
+    if (this.endpoint.removed || !this.isWanted) return 'not_sent';
+    return this.isMissed ? 'failed' : this.state;
+  }
+
   get isExpectedInOrder(): boolean {
     return this.endpoint.settings.ordered && this.message.subject !== undefined;
   }

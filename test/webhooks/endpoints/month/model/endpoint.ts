@@ -94,6 +94,23 @@ export class Endpoint {
     else for (const copy of this.copies) copy.endBackoff(now);
   }
 
+  /**
+   * Ends the countdown to disabling, which is only right if no type that is still wanted has failed since the last
+   * success.
+   */
+  unsubscribedFromFailures(): void {
+    if (this.failingSince === undefined || this.disabled) return;
+    const failures = this.exchanges.filter(
+      ({ answer, startedAt, isLost }) => !isAccepted(answer) && !isLost && startedAt > this.acceptedAt,
+    );
+    const wanted = failures.find(
+      ({ copy, endedAt }) => endedAt >= this.failingSince! && this.subscribesTo(copy.message.type),
+    );
+    must(!wanted, `The countdown of ${this.name} has ended, although ${wanted?.copy.name} has failed.`);
+    this.failingSince = undefined;
+    this.warnings = 0;
+  }
+
   requested(now: number): void {
     this.lastRequestAt = now;
     const { perSecond } = this.settings;

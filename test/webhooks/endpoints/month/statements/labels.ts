@@ -1,5 +1,6 @@
 import type { DeliveryOperations } from 'nest-deliveries';
 import type { EndpointCondition, EndpointLabel, TenantWebhooks } from 'nest-deliveries/webhooks';
+import type { Copy } from '../model/copy';
 import { type Customer, keep } from '../model/customer';
 import { must, mustEqual } from '../model/difference';
 import type { Endpoint, Exchange } from '../model/endpoint';
@@ -17,6 +18,8 @@ interface Known {
   readonly isComplete: boolean;
   readonly now: number;
 }
+
+const wanted = (copies: readonly Copy[]): Copy[] => copies.filter(({ isWanted }) => isWanted);
 
 const lastOf = (logged: readonly Exchange[]): Exchange | undefined =>
   logged.toSorted((a, b) => a.startedAt - b.startedAt).at(-1);
@@ -36,12 +39,12 @@ const meanings: Record<EndpointLabel, (known: Known, shown: EndpointCondition) =
   behind: ({ endpoint: { copies }, now }) =>
     copies.some(({ state, message }) => state === 'waiting' && message.publishedAt < now - minute / 2),
   working: (known) => known.endpoint.failingSince === undefined && acceptedLast(known),
-  unconfirmed: ({ endpoint, logged, isComplete }) => {
-    const last = lastOf(logged);
+  unconfirmed: ({ endpoint, isComplete }) => {
+    const last = lastOf(endpoint.exchanges);
     return endpoint.failingSince === undefined && !(isComplete && last && wasAccepted(last));
   },
   nothing_sent: ({ endpoint, isComplete }) =>
-    waitingOf(endpoint.copies) === 0 && !(isComplete && endpoint.exchanges.length > 0),
+    waitingOf(wanted(endpoint.copies)) === 0 && !(isComplete && endpoint.exchanges.length > 0),
 };
 
 function checkCondition(endpoint: Endpoint, shown: EndpointCondition, now: number): void {
@@ -71,8 +74,8 @@ function checkCondition(endpoint: Endpoint, shown: EndpointCondition, now: numbe
       `${name} accepts no other type than ${type}.`,
     );
   }
-  mustEqual(`The waiting messages of ${name} in the portal`, shown.waiting, waitingOf(copies));
-  mustCountFailed(`The failed messages of ${name} in the portal`, shown.failed, copies, now);
+  mustEqual(`The waiting messages of ${name} in the portal`, shown.waiting, waitingOf(wanted(copies)));
+  mustCountFailed(`The failed messages of ${name} in the portal`, shown.failed, wanted(copies), now);
 }
 
 async function checkReceiver(endpoint: Endpoint, operations: DeliveryOperations, now: number): Promise<void> {

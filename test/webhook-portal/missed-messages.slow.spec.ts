@@ -1,0 +1,251 @@
+import { useApp } from '../support/fixture';
+import { gate, until } from '../support/until';
+import { open, Seen, startWithPortal } from '../support/webhooks/portal-visitor';
+import { type Customer, idsAt } from '../support/webhooks/sender-app';
+import { hoursAgo, Incidents, listedIds, repair, settled } from './support/incidents';
+
+const fixture = useApp({ database: 'shared' });
+const sender = fixture.share(async () => fixture.keep(await startWithPortal(fixture.database.url)));
+const play = (): Incidents => new Incidents(sender(), fixture.database);
+
+const pageOf = (customer: Customer, rest = ''): Promise<Seen> =>
+  open(sender(), customer, `endpoints/${customer.id}${rest}`);
+const missedOf = async (customer: Customer): Promise<Seen> => (await pageOf(customer)).follow('Send missed messages');
+const conditionOf = async ({ own, id }: Customer) => (await own.endpoint(id)).condition;
+
+describe('sending missed messages', () => {
+  it('covers those that have failed since a time, and those that wait', async () => {
+    const customer = await sender().customer();
+    await play().failed(customer, 3, 'order.paid', 5);
+    const wanted = [...(await play().failed(customer, 4)), ...(await play().waiting(customer, 2))];
+    repair(customer);
+
+    const list = await (await missedOf(customer)).click('Show', { from: hoursAgo(1) });
+    const result = await settled(await list.click('Send the 6 missed messages now'));
+
+    expect(await listedIds(list)).toEqual(wanted);
+    expect(idsAt(customer.receiver).toSorted()).toEqual(wanted);
+    expect(result.text).toMatch(/All 6 missed messages were accepted\..* 3 messages have failed\./);
+  });
+
+  it('leaves out what was missed after the list was shown', async () => {
+    const customer = await sender().customer();
+    const shown = await play().waiting(customer, 2);
+    const list = await missedOf(customer);
+    await play().waiting(customer, 1);
+    repair(customer);
+
+    await settled(await list.click('Send the 2 waiting messages now'));
+
+    expect(idsAt(customer.receiver).toSorted()).toEqual(shown);
+  });
+
+  it('shows its progress, and acts once on a double click', async () => {
+    const customer = await sender().customer();
+    await play().failed(customer, 23);
+    const { passed, open: answer } = gate();
+    customer.receiver.answer(() => (customer.receiver.arrivals.length > 20 ? passed.then(() => 204) : 204));
+    const list = await missedOf(customer);
+
+    const [sending] = await Promise.all([1, 2].map(() => list.click('Send the 23 missed messages now')));
+
+    const halfway = await until('20 were accepted', async () => {
+      const now = await sending!.reload();
+      return now.text.includes('Sending 23 missed messages 20 accepted, 3 not sent yet') && now;
+    });
+    expect([halfway.reloads, halfway.html]).toEqual([true, expect.stringContaining('<progress max="23" value="20"')]);
+    answer();
+    expect((await settled(halfway)).text).toContain('All 23 missed messages were accepted.');
+    expect(idsAt(customer.receiver)).toHaveLength(23);
+  });
+
+  it('keeps to the rate of the endpoint, so that Stop leaves the rest, but not a later recovery', async () => {
+    const customer = await sender().customer({ perSecond: 0.1 });
+    const { own, id } = customer;
+    await play().failed(customer, 20);
+    const sending = await (await missedOf(customer)).click('Send the 20 missed messages now');
+    const [operation] = await sender().operations.operationList({ active: true });
+    expect(operation!.endsAt.getTime() - operation!.startedAt.getTime()).toBeGreaterThanOrEqual(200_000);
+
+    const stopped = await settled(await sending.click('Stop'));
+
+    expect(stopped.text).toMatch(/Sending has stopped .* \d+ messages have failed\./);
+    await own.recover(id);
+    await sending.click('Stop');
+    expect(await sender().operations.operationList({ active: true })).not.toEqual([]);
+    await (await pageOf(customer)).click('Stop');
+  });
+
+  it('names what was not accepted, and offers it again', async () => {
+    const customer = await sender().customer();
+    await play().waiting(customer, 4);
+    customer.receiver.answer(({ body }) => (body.includes('"n":3') ? 400 : 204));
+
+    const result = await settled(await (await missedOf(customer)).click('Send the 4 waiting messages now'));
+
+    expect(result.text).toMatch(/Not all missed messages were accepted\..* 3 accepted, 1 failed Answered 400/);
+    expect((await result.follow('Send missed messages')).text).toContain('Send the waiting message now');
+  });
+
+  it('doesn’t call an endpoint working that has accepted none of them', async () => {
+    const customer = await sender().customer();
+    await customer.publish();
+    await play().untilTried(customer.id);
+    await play().failed(customer, 8);
+    customer.receiver.answer(() => 500);
+
+    await customer.own.recover(customer.id);
+
+    const { text } = await settled(await pageOf(customer));
+    expect(text).not.toContain('Working');
+    expect(text).toMatch(/Last request failed .* Sending has stopped .* 0 accepted, 5 failed, 3 not sent yet/);
+    expect(text).toContain('When your endpoint accepts messages again, send the rest.');
+  });
+});
+
+describe('after unsubscribing from a rejected type', () => {
+  async function unsubscribed() {
+    const customer = await sender().customer();
+    const [wanted] = await play().failed(customer, 1, 'order.paid');
+    const unwanted = await play().failed(customer, 2, 'order.refunded');
+    await customer.publish('order.paid');
+    await play().untilTried(customer.id);
+    unwanted.push(...(await play().waiting(customer, 3, 'order.refunded')));
+    const form = await pageOf(customer, '/edit');
+    const page = await form.click('Save', { which: 'some', eventTypes: 'order.paid' });
+    repair(customer);
+    return { customer, page, wanted: wanted!, unwanted };
+  }
+
+  it('the warning ends, and counts, lists and recoveries leave the type out', async () => {
+    const { customer, page, wanted, unwanted } = await unsubscribed();
+    const { own, id } = customer;
+
+    expect(page.text).not.toMatch(/Failing|will be disabled|Rejects|are waiting/);
+    expect(await own.endpoint(id)).toMatchObject({ disablesAt: undefined, condition: { waiting: 0, failed: 1 } });
+    expect(await own.countFailed(id)).toMatchObject({ count: 1 });
+    expect(await listedIds(await open(sender(), customer, 'messages?state=not_sent'))).toEqual(unwanted);
+    expect((await open(sender(), customer, `messages/${unwanted[0]}`)).text).toContain('no longer subscribes');
+    await own.recover(id);
+    await settled(page);
+    expect(idsAt(customer.receiver)).toEqual([wanted]);
+  });
+
+  it('subscribing again brings the missed messages back', async () => {
+    const { customer } = await unsubscribed();
+    await customer.own.update(customer.id, { eventTypes: '*' });
+    expect(await conditionOf(customer)).toMatchObject({ waiting: 3, failed: 3 });
+  });
+
+  it('the warning stays if another type fails too', async () => {
+    const customer = await sender().customer();
+    await play().waiting(customer, 1, 'order.paid', 500);
+    await play().waiting(customer, 1, 'order.refunded', 500);
+    await customer.own.update(customer.id, { eventTypes: ['order.paid'] });
+    expect((await pageOf(customer)).text).toContain('It will be disabled on');
+  });
+
+  it('a recovery that had selected the type stops', async () => {
+    const customer = await sender().customer();
+    await play().failed(customer, 30, 'order.refunded');
+    await customer.own.recover(customer.id, { spreadOver: '20h' });
+    await customer.own.update(customer.id, { eventTypes: ['order.paid'] });
+    expect(await sender().operations.operationList({ active: true })).toEqual([]);
+  });
+});
+
+it('calls messages that were due at a disabled endpoint failed, but counts no failed attempt', async () => {
+  const customer = await sender().customer();
+  const { own, id } = customer;
+  await customer.publish();
+  await play().untilTried(id);
+  await until('it is logged', async () => (await own.endpoint(id)).lastAttempt);
+
+  const ids = await play().failed(customer, 3);
+
+  expect((await own.messages({ state: 'failed' })).items.map((message) => message.id).toSorted()).toEqual(ids);
+  expect((await open(sender(), customer, 'endpoints')).rows('Endpoints')[0]).toContain('100% 1 accepted in 24 hours');
+  expect((await pageOf(customer)).text).toMatch(/3 messages have failed\..* Success rate 100% of 1 attempt/);
+  expect((await pageOf(customer, '?failed=1')).text).toContain('No attempt has failed.');
+});
+
+it('shows that a removed endpoint never got a message', async () => {
+  const customer = await sender().customer();
+  const down = await sender().receiver();
+  down.answer(() => 503);
+  const { endpoint } = await customer.own.create({ url: down.url });
+  const message = await customer.publish();
+  await Promise.all([customer.id, endpoint.id].map((id) => play().untilTried(id)));
+
+  await customer.own.remove(endpoint.id);
+
+  const list = await open(sender(), customer, 'messages?state=not_sent');
+  expect(list.rows('Messages')).toEqual([expect.stringContaining('Accepted Not sent Endpoint removed')]);
+  expect((await list.follow('order.paid')).text).toContain('An endpoint was removed before it accepted this message.');
+  expect((await list.click('Export CSV')).html).toMatch(new RegExp(`${message},.*,${endpoint.id},,not_sent,`));
+});
+
+it('lists and exports the messages between two times', async () => {
+  const customer = await sender().customer();
+  const message = await customer.publish();
+  const page = await open(sender(), customer, 'messages');
+
+  for (const [span, expected] of [
+    [{ from: hoursAgo(1), until: hoursAgo(-1) }, [message]],
+    [{ from: hoursAgo(-1) }, []],
+    [{ until: hoursAgo(1) }, []],
+  ] as const) {
+    expect(await listedIds(await page.click('Search', span))).toEqual(expected);
+    expect((await page.click('Export CSV', span)).html.match(/msg_\w+/g) ?? []).toEqual(expected);
+  }
+});
+
+it('links each number to a list of that size, and sends exactly the rows of that list', async () => {
+  const shop = await sender().customer({ description: 'Shop' });
+  const { own, tenant } = shop;
+  const addEndpoint = async (description: string): Promise<Customer> => {
+    const receiver = await sender().receiver();
+    return { ...shop, receiver, id: (await own.create({ url: receiver.url, description })).endpoint.id };
+  };
+  const books = await addEndpoint('Books');
+  const crm = await addEndpoint('CRM');
+  const neighbor = await sender().customer();
+  // The outages overlap, and one is longer than a page. Tests and unsubscribed types are no missed messages.
+  await own.disable(books.id);
+  await play().failed(shop, 4, 'order.refunded', 5);
+  await play().failed(books, 47);
+  await play().failed(crm, 2, 'order.refunded');
+  await play().waiting(shop, 3);
+  await play().waiting(crm, 2, 'order.refunded', 500);
+  await play().waiting(neighbor, 2);
+  await own.sendTest(shop.id, 'order.paid');
+  await own.update(crm.id, { eventTypes: ['order.paid'] });
+  await sender().publish(tenant, 'order.paid', 1);
+  for (const { id } of [shop, books, crm]) await play().untilTried(id);
+
+  const sizes: number[] = [];
+  for (const customer of [shop, books, crm]) {
+    repair(customer);
+    const page = await pageOf(customer);
+    for (const [, href, count] of page.html.matchAll(/<a href="([^"]*)">(\d+)(?: messages? [^<]*)?<\/a>/g)) {
+      const list = await Seen.at(new URL(href!.replaceAll('&amp;', '&'), page.url));
+      expect(await listedIds(list)).toHaveLength(Number(count));
+      sizes.push(Number(count));
+    }
+  }
+  expect(sizes).toEqual([4, 4, 4, 4, 51, 51]);
+
+  for (const [customer, state, label] of [
+    [shop, 'waiting', 'Send the 4 waiting messages now'],
+    [shop, 'failed', 'Send the 4 missed messages now'],
+    [books, '', 'Send the 51 missed messages now'],
+  ] as const) {
+    const list = await (await missedOf(customer)).click('Show', { state });
+    const listed = await listedIds(list);
+    await settled(await list.click(label));
+    expect(idsAt(customer.receiver).toSorted()).toEqual(listed);
+    repair(customer);
+    expect([shop, books, crm].flatMap(({ receiver }) => idsAt(receiver))).toEqual([]);
+  }
+  expect(await conditionOf(neighbor)).toMatchObject({ waiting: 2 });
+});
