@@ -11,7 +11,7 @@ export const orderPlaced = deliveryEvent<{ orderId: string }>('order_placed');
 export class InvoiceProcessor {
   constructor(private readonly files: InvoiceFiles) {}
 
-  @DeliveryHandler(orderPlaced, { name: 'invoice', concurrency: 2, maxAttempts: 3, retry: { first: '5s' } })
+  @DeliveryHandler(orderPlaced, { name: 'invoice', concurrency: 2, retry: { first: '1m' }, maxAge: '34h' })
   async process({ orderId }: PayloadOf<typeof orderPlaced>) {
     await this.files.write(orderId);
   }
