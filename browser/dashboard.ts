@@ -19,7 +19,7 @@ if (!document.cookie.split('; ').includes(zone)) {
   if (!zone.endsWith('=UTC') && document.cookie.split('; ').includes(zone)) location.reload();
 }
 
-/* Refresh: replaces the marked parts, but nothing that is in use. Lists never move: new rows are only counted. */
+/* Refresh: replaces the marked parts, but no control that is in use. Lists never move: new rows are only counted. */
 let timer: number | undefined;
 let updatedAt = new Date();
 const quickUntil = one('main > .notice:not([hidden])') ? Date.now() + 10000 : 0;
@@ -54,13 +54,55 @@ function warn(why: string): void {
   one('#stale')!.textContent = 'Not updated since ' + since + ': ' + why + '.';
 }
 
+/** The elements that must not change under the user's hands: open menus, and the form or chart with the focus. */
+const heldElements = (): Element[] =>
+  [...all('.menu[open]'), document.activeElement?.closest('form, [data-chart]')].filter(
+    (held) => held instanceof Element,
+  );
+
+const shown = (part: Element): string => part.outerHTML.replace(/name="once" value="[^"]*"/g, '');
+const shapeOf = (part: Element): string => [part, ...part.childNodes].map(({ nodeName }) => nodeName).join();
+
+/** Brings an element up to date. Around the focus and opened details, it changes as little as it can. */
+function renew(part: Element, fresh: Element): void {
+  const held = heldElements();
+  if (shown(part) === shown(fresh) || held.includes(part)) return;
+  const isInUse = part.contains(document.activeElement) || part.matches('[open], :has([open])');
+  if (isInUse && shapeOf(part) === shapeOf(fresh)) renewInPlace(part, fresh);
+  else if (!held.some((element) => part.contains(element))) replace(part, fresh.cloneNode(true) as Element);
+}
+
+function renewInPlace(part: Element, fresh: Element): void {
+  for (const name of part.getAttributeNames())
+    if (name !== 'open' && !fresh.hasAttribute(name)) part.removeAttribute(name);
+  for (const { name, value } of fresh.attributes) part.setAttribute(name, value);
+  for (const [at, child] of [...part.childNodes].entries()) {
+    if (child instanceof Element) renew(child, fresh.childNodes[at] as Element);
+    else if (child.nodeValue !== fresh.childNodes[at]!.nodeValue) child.nodeValue = fresh.childNodes[at]!.nodeValue;
+  }
+}
+
+/** Replaces an element, and carries over which details are open and what has the focus. */
+function replace(part: Element, copy: Element): void {
+  const focused = part.contains(document.activeElement) ? document.activeElement! : undefined;
+  const opened = all<HTMLDetailsElement>('details:not(.menu)', part).map((details) => details.open);
+  part.replaceWith(copy);
+  all<HTMLDetailsElement>('details:not(.menu)', copy).forEach((details, at) => (details.open = opened[at] ?? false));
+  if (!focused) return;
+  const isTwin = (other: Element): boolean =>
+    ['href', 'aria-label'].every((name) => other.getAttribute(name) === focused.getAttribute(name));
+  (all(focused.localName, copy).find(isTwin) ?? main).focus({ preventScroll: true });
+}
+
 function replaceParts(next: Document): void {
-  const isBusy = (part: Element): boolean =>
-    part.querySelector('details[open]') !== null || part.contains(document.activeElement);
-  const shown = (part: Element): string => part.outerHTML.replace(/name="once" value="[^"]*"/g, '');
   for (const part of all('[data-live]')) {
     const fresh = next.querySelector('[data-live="' + CSS.escape(part.dataset.live!) + '"]');
-    if (fresh && shown(fresh) !== shown(part) && !isBusy(part)) part.replaceWith(fresh.cloneNode(true));
+    if (fresh) renew(part, fresh);
+  }
+  // This field tells the server how old the screen is that a form was sent from.
+  const once = next.querySelector<HTMLInputElement>('[name=once]')?.value;
+  for (const input of all<HTMLInputElement>('[name=once]')) {
+    if (once && !heldElements().some((held) => held.contains(input))) input.value = once;
   }
   document.title = next.title;
 }
@@ -77,7 +119,7 @@ function apply(next: Document): void {
   const gone = link && !one('[rel=next]', next) ? rows.filter((id) => !one('[data-row="' + id + '"]', next)) : [];
   for (const id of gone) {
     one('[data-live="state-' + id + '"]')!.textContent = 'No longer in this list';
-    one('[data-live="time-' + id + '"]')!.textContent = '';
+    for (const cell of all('[data-row="' + id + '"] [data-live]:not([data-live^=state])')) cell.textContent = '';
   }
   // After an empty list, the first rows also need the page again.
   if (link) link.hidden = fresh.length === 0;

@@ -1,7 +1,9 @@
+import { deliveryEvent } from 'nest-deliveries';
 import type { BrowserContext, Locator, Page } from 'playwright-core';
 import { DataSource } from 'typeorm';
-import { useApp } from '../../support/fixture';
-import { until } from '../../support/until';
+import { record, useApp } from '../../support/fixture';
+import { handlerOf } from '../../support/handlers/handlers';
+import { gate, until } from '../../support/until';
 import { describeInBrowser, TestBrowser } from '../../support/operators/browser';
 import { startDashboardApp, type DashboardApp } from '../../support/operators/dashboard-app';
 
@@ -10,17 +12,28 @@ describeInBrowser('what an operator does', () => {
   let browser: TestBrowser;
   let anna: BrowserContext;
   let page: Page;
+  let exportEnd = gate();
+  const exportAsked = deliveryEvent<object>('export_asked');
+  const exporter = handlerOf(exportAsked, { name: 'export', sendTimeout: '1m' }, async (_, { delivery }) => {
+    await app.operations.setOutput(delivery, { percent: 28 });
+    await exportEnd.passed;
+    await app.operations.setOutput(delivery, { percent: 100, file: 'orders.csv' });
+  });
 
   const { database } = useApp({
     database: 'shared',
     async tearDown() {
+      exportEnd.open();
       await browser?.close();
       await app?.close();
     },
   });
 
   beforeAll(async () => {
-    [app, browser] = await Promise.all([startDashboardApp(database.url), TestBrowser.launch()]);
+    [app, browser] = await Promise.all([
+      startDashboardApp(database.url, { providers: [exporter] }),
+      TestBrowser.launch(),
+    ]);
   });
 
   beforeEach(async () => {
@@ -128,6 +141,51 @@ describeInBrowser('what an operator does', () => {
     await shows('1 selected');
     await link('2 new').click();
     await page.getByRole('heading', { name: '5 failed deliveries' }).waitFor();
+  });
+
+  /** Starts an export, and opens its page as a user who may see the output. */
+  async function openRunningExport(): Promise<string> {
+    exportEnd = gate();
+    await record(app.nest, exportAsked({}));
+    const [job] = (await app.operations.list({ handler: 'export' })).deliveries;
+    await until('it has an output', async () => Boolean((await app.operations.show(job!.id)).output));
+    await anna.addCookies([{ name: 'operator', value: 'grace', url: app.url }]);
+    await page.goto(`${app.url}messages/${job!.id}`);
+    return job!.id;
+  }
+
+  it('sees the output of a job go on after a click into it', async () => {
+    const id = await openRunningExport();
+    const output = page.getByRole('group', { name: 'Output' });
+    await output.click();
+    exportEnd.open();
+    await ended([id], 'succeeded');
+    await lookAgain();
+    await page.getByRole('heading', { name: /^export succeeded/ }).waitFor();
+    expect(await page.getByRole('progressbar').getAttribute('value')).toBe('100');
+    expect(await page.locator(':focus').innerText()).toContain('orders.csv');
+  });
+
+  it('cancels a running job, and reads that it may have finished', async () => {
+    await openRunningExport();
+    await button('Cancel').click();
+    await page.getByRole('heading', { name: /^This delivery was cancelled/ }).waitFor();
+    exportEnd.open();
+    expect(await page.locator('.timeline').innerText()).toMatch(
+      /Cancelled after running for .*\. It may have finished\n/,
+    );
+  });
+
+  it('sees the attempts of a row change with its status', async () => {
+    const [id] = await failing(['Grace']);
+    await page.goto(`${app.url}messages`);
+    app.letters.manners.clear();
+    await app.operations.retry(id!, { actor: 'bob' });
+    await ended([id!], 'succeeded');
+    await lookAgain();
+    const row = page.locator('[data-row]');
+    await row.getByText('Succeeded').waitFor();
+    expect((await row.getByRole('cell').allTextContents()).map((text) => text.trim())).toContain('2');
   });
 
   it('sends exactly the ticked messages again', async () => {
