@@ -121,7 +121,7 @@ describe('the forms of the dashboard', () => {
   it('come back filled in, with the cause and the field marked', async () => {
     const page = await open('messages?status=failed&channel=partners&error=503&from=2026-02-31');
     expect(page.status).toBe(400);
-    expect(page.text).toMatch(/from must /);
+    expect(page.text).toMatch(/From must /);
     expect(page.html).toMatch(/type="text"\s+name="from"\s+value="2026-02-31"[^>]*aria-invalid="true"/);
     expect(page.html).toMatch(/name="error"\s+value="503"/);
     expect(page.html).toMatch(/name="status"\s+value="failed"/);

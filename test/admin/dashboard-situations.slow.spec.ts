@@ -75,7 +75,7 @@ describe('the first page of a webhook business', () => {
     const page = await firstPage();
     const receiver = await page.follow(/^See the receiver$/);
     answer(204);
-    expect(page.heading).toMatch(/^Warning initech: ERP is behind 120 deliveries wait, .* It takes 8 s per delivery\./);
+    expect(page.heading).toMatch(/^Watch initech: ERP is behind 120 deliveries wait, .* It takes 8 s per delivery\./);
     expect(receiver.heading).toMatch(/initech: ERP Behind .*120 deliveries wait/);
     expect(receiver.text).toContain('Latency 8.0 s on average');
   });

@@ -64,7 +64,7 @@ it('puts a handler that fails now before an old failure, and gives only the firs
 
   expect(page.headline).toMatch(/^checkout has failed every attempt since .*\d\d:\d\d UTC \(1\d min ago\)$/);
   expect(page.text).toMatch(/archive has given up on 1 delivery .* \(21 days ago\)/);
-  expect(badges(page).slice(0, 4)).toEqual(['bad Warning', 'warn Warning', 'bad Failing', 'warn Gave up']);
+  expect(badges(page).slice(0, 4)).toEqual(['bad Warning', 'warn Follow up', 'bad Failing', 'warn Gave up']);
   expect(await operations.situation()).toMatchObject({
     severity: 'warning',
     handler: 'checkout',

@@ -13,6 +13,8 @@ import { DashboardActions } from './dashboard/dashboard-actions';
 import { DashboardPages } from './dashboard/dashboard-pages';
 import { DashboardResponder } from './dashboard/dashboard-responder';
 import { HandlerPages } from './dashboard/handler-pages';
+import { RecentOperations } from './dashboard/recent-operations';
+import { StaleForms } from './dashboard/stale-forms';
 import { ReceiverPages } from './dashboard/receiver-pages';
 import { dashboardController } from './dashboard/dashboard.controller';
 import { signInModule } from './dashboard/sign-in';
@@ -76,6 +78,8 @@ function dashboardProviders(controller: Type, { path, environment }: ResolvedAdm
   const site = { name: 'dashboard', logContext: 'Deliveries', path, firstPage: 'now', controllers: [controller] };
   return [
     DashboardPages,
+    RecentOperations,
+    StaleForms,
     ReceiverPages,
     HandlerPages,
     DashboardActions,

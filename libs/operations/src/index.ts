@@ -20,10 +20,13 @@ export {
   type ChartBucket,
   type ChartOptions,
   Charts,
+  maxListedOutages,
   type Outage,
 } from './judging/overview/chart';
 export { ReceiverList } from './judging/overview/receiver-list';
-export { maxRecentOutages, type RecentOutage, RecentOutages } from './judging/overview/recent-outages';
+export { DatabaseClock } from './core/database-clock';
+export { outageFailureConditions } from './core/outage-failures';
+export { type RecentOutage, RecentOutages } from './judging/overview/recent-outages';
 export { deliveryTimeBounds } from '../../monitoring/src';
 export { DeliveryOperations } from './delivery-operations';
 export { emailEventTitle } from './built-in-channels/reading/email-events';
@@ -137,6 +140,7 @@ export {
   situationKinds,
 } from './judging/situation/situation';
 export type { Receiver } from './core/receiver';
+export { ReceiverFinder } from './reading/describe/receiver-finder';
 export { ReceiverNames } from './reading/describe/receiver-names';
 export { operationsProviders } from './providers';
 export { DeliveryDrainer, type DrainerOptions, type DrainerReport } from './delivery-drainer';

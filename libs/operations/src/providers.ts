@@ -5,6 +5,7 @@ import { Operations } from './changing/background/operations';
 import { UnknownNames } from './changing/background/unknown-names';
 import { ChannelList } from './judging/overview/channel-list';
 import { Charts } from './judging/overview/chart';
+import { DatabaseClock } from './core/database-clock';
 import { RecentOutages } from './judging/overview/recent-outages';
 import { DeliveryDrainer } from './delivery-drainer';
 import { DeliveryOperations } from './delivery-operations';
@@ -51,6 +52,7 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     ChannelNames,
     ChannelList,
     Charts,
+    DatabaseClock,
     RecentOutages,
     ReceiverList,
     Descriptions,

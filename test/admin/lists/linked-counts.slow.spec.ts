@@ -1,98 +1,24 @@
 import { type Delivery, DeliveryChannel, type DeliveryEvent, failed } from 'nest-deliveries';
 import { OperationRunner } from '../../../libs/operations/src/changing/background/operation-runner';
-import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { compileDeliveriesApp, rarePolls } from '../../support/deliveries-app';
 import { until } from '../../support/until';
-import { ServedPage, textOf } from '../../support/operators/served-page';
+import type { ServedPage } from '../../support/operators/served-page';
 import { inDays, type Job, totalOf, useFilledLists } from './fixture';
+import { keepTables } from '../support/kept-tables';
+import { followNumbers, idsOn, linksOf } from '../support/linked-numbers';
 import { record } from '../../support/fixture';
 import { flushReports } from '../../support/reports';
 import { isLongRun } from '../../support/long-run';
 
 const fixture = useFilledLists();
 
-/** The tables that attempts and bulk actions change. Each test gets them back as the fixture has filled them. */
-const restoredTables = [
-  'deliveries',
-  'delivery_attempts',
-  'delivery_counts',
-  'delivery_lanes',
-  'delivery_orderings',
-  'delivery_receivers',
-  'delivery_streaks',
-];
-const forEachTable = (sql: (table: string) => string): string => restoredTables.map(sql).join(';');
+let restore: () => Promise<void>;
 
-beforeAll(() =>
-  fixture.database.query(forEachTable((table) => `CREATE TABLE filled_${table} AS TABLE deliveries.${table}`)),
-);
-
-afterEach(async () => {
-  await flushReports(fixture.app);
-  const restore = forEachTable(
-    (table) =>
-      `DELETE FROM deliveries.${table}; INSERT INTO deliveries.${table} TABLE filled_${table} ON CONFLICT DO NOTHING`,
-  );
-  // Triggers would take the deletion for a clean-up, and the rows for new deliveries.
-  await fixture.database.query(`SET LOCAL session_replication_role = replica; ${restore}`);
-  fixture.app.get(QueueState).forget();
+beforeAll(async () => {
+  restore = await keepTables(fixture.database, fixture.app);
 });
 
-const linksOf = ({ html, url }: ServedPage): { text: string; url: URL }[] =>
-  [...html.matchAll(/<a\b[^>]*?href="([^"]*)"[^>]*>(.*?)<\/a\s*>/gs)].map(([, href, text]) => ({
-    // Times are no counts.
-    text: textOf(text!.replaceAll(/<(time|title).*?<\/\1>/gs, '')),
-    url: new URL(href!.replaceAll('&amp;', '&'), url),
-  }));
-
-/** Of all pages of a list. */
-async function idsOn(page: ServedPage): Promise<string[]> {
-  const ids = [...page.html.matchAll(/data-row="([^"]*)"/g)].map(([, id]) => id!);
-  return page.html.includes('rel="next"') ? [...ids, ...(await idsOn(await page.follow(/^(Older|Later)$/)))] : ids;
-}
-
-/**
- * Visits every page that links lead to.
- *
- * @param withTabs the lists whose tabs are followed too
- * @param handlersInCi the handlers whose pages CI visits
- * @returns the linked numbers of deliveries, each with the number of rows that it opens
- */
-async function followNumbers(
-  root: string,
-  withTabs: RegExp,
-  handlersInCi = /./,
-): Promise<{ where: string; said: number; found: number }[]> {
-  const opened = new Map<string, { page: ServedPage; rows?: number }>();
-  const open = async (url: string) =>
-    opened.get(url) ?? opened.set(url, { page: await ServedPage.open(url) }).get(url)!;
-  const numbers = [];
-  const toVisit = new Set([`${root}now`]);
-  for (const address of toVisit) {
-    const { page } = await open(address);
-    expect([address, page.status]).toEqual([address, 200]);
-    for (const { text, url } of linksOf(page)) {
-      url.searchParams.sort();
-      const path = url.href.replace(root, '');
-      // Other periods and single deliveries have no further counts.
-      if (!url.href.startsWith(root) || /^messages\/|#|[?&](window|after)=/.test(path)) continue;
-      if (!isLongRun && path.startsWith('handler?') && !handlersInCi.test(path)) continue;
-      const said = /(?:^|\s)(\d+)(?:\s|$)/.exec(text)?.[1];
-      if (!path.startsWith('messages?')) toVisit.add(url.href);
-      if (!path.startsWith('messages') || said === undefined) continue;
-      // The tabs of a list lead to lists with the same tabs.
-      if (!address.startsWith(`${root}messages`) && withTabs.test(path)) toVisit.add(url.href);
-      const list = await open(url.href);
-      list.rows ??= (await idsOn(list.page)).length;
-      numbers.push({
-        where: `${address.replace(root, '')}: "${text}" opens ${path}`,
-        said: Number(said),
-        found: list.rows,
-      });
-    }
-  }
-  return numbers;
-}
+afterEach(() => restore());
 
 test('every linked number on every page opens exactly that many deliveries', async () => {
   const numbers = await followNumbers(fixture.root, isLongRun ? /./ : /handler=crm-eu&state=retrying/);

@@ -107,7 +107,7 @@ describe('a finding whose list has more than it counts promises no number', () =
     await run(jobs('ledger', 1, { key: 'a', does: 'throw' }));
     const first = await firstPage();
     expect(first.headline).toBe('5 handlers succeed again, 15 deliveries wait');
-    expect(first.heading).toContain('Run all This may include more deliveries than are counted here.');
+    expect((await first.follow(/^Run all…$/)).headline).toBe('Run 16 deliveries now?');
     expect(await allThatWait(first)).toBe(16);
 
     await run(jobs('once', 3, { does: 'throw' }));
@@ -130,7 +130,7 @@ describe('a finding whose list has more than it counts promises no number', () =
     await record(app, ...jobs('ledger', blocked, { key: '0' }));
     const page = await firstPage();
     expect(page.heading).toMatch(new RegExp(` ${stuck} deliver\\w+ \\w+ stuck`));
-    expect(page.heading).toContain('Run all This may include more deliveries than are counted here.');
+    expect((await page.follow(/^Run all…$/)).headline).toBe(`Run ${stuck + 1} deliveries now?`);
     expect(await allThatWait(page)).toBe(stuck + blocked + 1);
   });
 

@@ -143,7 +143,7 @@ describe('Run again', () => {
     const [first, second] = [await fixture.page(`run-again?id=${id}`), await fixture.page(`run-again?id=${id}`)];
     expect((await first.click('Run again')).notice).toContain('nothing runs while crm is paused');
     await fixture.reach(2, `event_id = '${(await fixture.operations.show(id)).eventId}'`);
-    expect((await second.click('Run again')).notice).toMatch(/^Nothing was changed.*pending or has failed/);
+    expect((await second.click('Run again')).notice).toMatch(/^Nothing was changed.*already been queued again/);
   });
 
   test('warns that an ordered handler has had a newer event', async () => {

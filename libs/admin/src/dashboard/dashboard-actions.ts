@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
-import { DeliveryStateError, hasHandlers, InvalidRequestError } from '../../../queue/src';
+import { DeliveryStateError, type DeliveryStatus, hasHandlers, InvalidRequestError } from '../../../queue/src';
 import {
+  type DeliveryConditions,
   DeliveryFinder,
   DeliveryOperations,
   expiryWarning,
@@ -22,8 +23,9 @@ import { failedAttemptPhrase } from './pages/message-words';
 import { pauseDurationChoices, spreadChoices } from './pages/situation-view';
 import { readConditions, readSingleValue } from './read-conditions';
 import { planRunAgain } from './run-again';
+import { StaleForms } from './stale-forms';
 import type { Sentence } from './view/clock';
-import { confirmHref } from './view/links';
+import { type BulkAction, confirmHref } from './view/links';
 import type { Notice, View } from './view/view';
 import { numberText } from './view/text';
 
@@ -42,6 +44,7 @@ export class DashboardActions {
     private readonly operations: DeliveryOperations,
     private readonly finder: DeliveryFinder,
     private readonly names: ReceiverNames,
+    private readonly stale: StaleForms,
   ) {}
 
   /**
@@ -82,7 +85,8 @@ export class DashboardActions {
       const kind = read.choice(readSingleValue(form, 'kind'), 'kind', operationKinds);
       const conditions = readConditions(form, view, ['kind', 'asOf', 'over', 'restartAgeBehind']);
       const over = readOfferedDuration(form, 'over', spreadChoices);
-      const asOf = readSingleValue(form, 'asOf');
+      const countedAt = readSingleValue(form, 'asOf');
+      const asOf = countedAt === '' ? await this.stale.servedAt(view) : read.time(countedAt, 'asOf');
       // Menus retry without the confirmation page, which offers `restartAgeBehind`. A script can't answer that page.
       const isUnconfirmedRetry = kind === 'retry' && query.has('mayAsk');
       if (isUnconfirmedRetry && expiryWarning(await this.finder.countBehind(kind, conditions))) {
@@ -92,42 +96,54 @@ export class DashboardActions {
         actor,
         restartAgeBehind: readRestartAgeBehind(form),
         ...(over !== '' && { over }),
-        ...(asOf !== '' && { asOf: read.time(asOf, 'asOf') }),
+        ...(asOf && { asOf }),
       });
       return warning === undefined ? undefined : { tone: 'warn', text: [warning] };
     },
     'retry-group': async (form, actor, view) => {
       const conditions = readConditions(form, view);
-      const waiting = await this.operations.preview('send', conditions);
-      const failed = await this.operations.preview('retry', conditions);
+      const servedAt = await this.stale.servedAt(view);
+      const waiting = await this.countChangeable('send', conditions, servedAt);
+      const failed = await this.countChangeable('retry', conditions, servedAt);
       if (waiting.count + failed.count === 0) {
         return { tone: 'plain', text: ['Nothing of this group is left to retry.'] };
       }
-      // Waiting deliveries come first, because retried ones would match the conditions again.
-      if (waiting.count > 0) await this.operations.begin('send', conditions, { actor });
-      if (failed.count > 0) await this.operations.begin('retry', conditions, { actor, restartAgeBehind: true });
+      if (waiting.count > 0) await this.operations.begin('send', conditions, { actor, asOf: waiting.asOf });
+      if (failed.count > 0) {
+        await this.operations.begin('retry', conditions, { actor, asOf: failed.asOf, restartAgeBehind: true });
+      }
       return undefined;
     },
-    selected: async (form, actor, _view, query) => {
+    selected: async (form, actor, view, query) => {
       const ids = form.getAll('id').map((id) => read.id(id, 'id'));
       if (ids.length === 0) return { tone: 'bad', text: ['Nothing was done: no delivery was selected.'] };
-      const kinds = readSingleValue(form, 'act') === 'cancel' ? (['cancel'] as const) : (['retry', 'send'] as const);
+      const receiver = new URLSearchParams([...form].filter(([name]) => name !== 'id' && name !== 'act'));
+      const conditions = { ...readConditions(receiver, view), ids };
+      const isCancel = readSingleValue(form, 'act') === 'cancel';
+      // A ticked row is cancelled in whatever state it is by now, but one that was cancelled since doesn't come back.
+      const servedAt = isCancel ? undefined : await this.stale.servedAt(view);
       let affectedCount = 0;
       let confirmation: string | undefined;
-      for (const kind of kinds) {
-        const { count, asOf, ...behind } = await this.operations.preview(kind, { ids });
-        if (query.has('mayAsk') && expiryWarning(behind)) confirmation = confirmHref(kind, { ids });
-        else if (count > 0) await this.operations.begin(kind, { ids }, { actor, asOf });
+      for (const kind of isCancel ? (['cancel'] as const) : (['retry', 'send'] as const)) {
+        const { count, asOf } = await this.countChangeable(kind, conditions, servedAt);
+        if (count === 0) continue;
         affectedCount += count;
+        const mayAsk = kind !== 'send' && query.has('mayAsk');
+        if (mayAsk && expiryWarning(await this.finder.countBehind(kind, conditions))) {
+          confirmation = confirmHref(kind, conditions);
+        } else await this.operations.begin(kind, conditions, { actor, asOf });
       }
       if (confirmation !== undefined) return { goTo: confirmation };
       return affectedCount === 0
-        ? { tone: 'bad', text: ['Nothing was done: these deliveries have ended, or are scheduled for later.'] }
+        ? { tone: 'warn', text: ['Nothing was done: these deliveries have ended, or are scheduled for later.'] }
         : undefined;
     },
-    'run-now': async (form, actor) => {
+    'run-now': async (form, actor, view) => {
       const channel = readSingleValue(form, 'channel') || undefined;
-      const { warning } = await this.operations.runNow(readSingleValue(form, 'handler'), { actor, channel });
+      const handler = readSingleValue(form, 'handler');
+      const earlier = await this.stale.findExtraRun(view, handler);
+      if (earlier) return earlier;
+      const { warning } = await this.operations.runNow(handler, { actor, channel });
       return {
         tone: warning ? 'warn' : 'good',
         text: [`Queued an extra run. ${warning ?? 'The schedule stays as it is.'}`],
@@ -143,11 +159,16 @@ export class DashboardActions {
     },
     'begin-replay': async (form, actor, view) => {
       const over = readOfferedDuration(form, 'over', spreadChoices);
-      await this.operations.replay(readReplayRequest(form, view, 'over'), { actor, ...(over !== '' && { over }) });
+      const request = readReplayRequest(form, view, 'over');
+      const earlier = await this.stale.findReplay(view, request.handler);
+      if (earlier) return earlier;
+      await this.operations.replay(request, { actor, ...(over !== '' && { over }) });
       return undefined;
     },
-    'run-again': async (form, actor) => {
+    'run-again': async (form, actor, view) => {
       const plan = await planRunAgain(this.operations, readSingleValue(form, 'id'));
+      const earlier = await this.stale.findRunAgain(view, plan.delivery, plan.handler);
+      if (earlier) return earlier;
       if (plan.refusal !== undefined) return { tone: 'bad', text: [`Nothing was changed. ${plan.refusal}`] };
       await this.operations.replay(plan.request, { actor });
       const queued: Notice = { tone: 'good', text: [`${plan.handler} runs again for this event, as a new delivery.`] };
@@ -157,9 +178,11 @@ export class DashboardActions {
       await this.operations.stopReplay(readSingleValue(form, 'replay'), { actor });
       return undefined;
     },
-    retry: async (form, actor) => {
+    retry: async (form, actor, view) => {
       const id = readSingleValue(form, 'id');
       const delivery = await this.operations.show(id);
+      const cancel = await this.stale.findCancel(view, delivery);
+      if (cancel) return cancel;
       const refusal = whyEndpointRefuses(await this.names.readState(delivery));
       if (refusal) return { tone: 'bad', text: [`Nothing was changed. ${refusal}`] };
       // The later deliveries of its ordering key waited only for this one, so their age restarts as well.
@@ -177,9 +200,11 @@ export class DashboardActions {
       const was = hasHandlers(channel) ? 'running and may still finish' : 'being sent and may have arrived';
       return { tone: 'plain', text: [`Cancelled. It was ${was}.`] };
     },
-    pause: async (form, actor) => {
+    pause: async (form, actor, view) => {
       const length = readOfferedDuration(form, 'for', pauseDurationChoices);
       const target = readTarget(form);
+      const earlier = await this.stale.findPause(view, target);
+      if (earlier) return earlier;
       const { until, warning } = await this.operations.pause(target, {
         actor,
         ...(length !== '' && { for: length }),
@@ -188,12 +213,25 @@ export class DashboardActions {
       const text: Sentence = until ? ['Paused until ', until, '.'] : ['Paused.'];
       return { tone: 'good', text: [...text, ' Deliveries are kept and wait.'] };
     },
-    resume: async (form, actor) => {
-      const [endedPause] = await this.operations.resume(readTarget(form), { actor });
+    resume: async (form, actor, view) => {
+      const target = readTarget(form);
+      const newPause = await this.stale.findPause(view, target);
+      if (newPause) return newPause;
+      const [endedPause] = await this.operations.resume(target, { actor });
       if (!endedPause) return { tone: 'plain', text: ['Nothing was changed: it was not paused separately.'] };
       return (await this.warnIfPaused('Resumed', endedPause)) ?? { tone: 'good', text: ['Resumed.'] };
     },
   };
+
+  /** Counts what an operation can change, and already could when the page was served, with the `asOf` that says so. */
+  private async countChangeable(
+    kind: BulkAction,
+    conditions: DeliveryConditions,
+    servedAt: Date | undefined,
+  ): Promise<{ readonly count: number; readonly asOf: Date }> {
+    const { count, asOf } = await this.finder.count(conditions, { kind, asOf: servedAt ?? 'infinity' });
+    return { count, asOf: servedAt ?? asOf };
+  }
 
   /** Sends the next waiting delivery of one receiver now, and returns a notice with the outcome. */
   private async sendNextToReceiver(target: { channel: string; lane?: string | null }, actor: string): Promise<Notice> {
@@ -277,9 +315,19 @@ export class DashboardActions {
  * another operator was faster, and the page then shows the current state.
  */
 function stateErrorToNotice(error: unknown): Notice {
-  if (error instanceof DeliveryStateError) return { tone: 'bad', text: [`Nothing was changed. ${error.message}`] };
-  throw error;
+  if (!(error instanceof DeliveryStateError)) throw error;
+  const done = alreadyDoneTexts[error.operation][error.status];
+  return done === undefined
+    ? { tone: 'bad', text: [`Nothing was changed. The delivery’s status is “${error.status}”. ${error.reason}`] }
+    : { tone: 'plain', text: [`Nothing was changed. The delivery ${done}.`] };
 }
+
+/** The statuses in which an action has nothing left to do, so that its refusal is no failure. */
+const alreadyDoneTexts: Record<DeliveryStateError['operation'], Partial<Record<DeliveryStatus, string>>> = {
+  retry: { pending: 'is already queued again', succeeded: 'has already succeeded' },
+  send: { succeeded: 'has already succeeded', failed: 'has been tried meanwhile, and has failed' },
+  cancel: { cancelled: 'is already cancelled' },
+};
 
 /** Reads a form field that must equal one of the offered durations, in any spelling. An empty value means none. */
 function readOfferedDuration<T extends string>(

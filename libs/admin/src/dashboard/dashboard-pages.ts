@@ -16,13 +16,14 @@ import {
   addsToSearchResults,
   listStart,
   read,
+  ReceiverFinder,
   ReceiverNames,
   RecentOutages,
   type SearchHit,
   withoutPayload,
 } from '../../../operations/src';
 import type { DashboardResponse } from './answer';
-import { recentOperations, SlowParts } from './page-data';
+import { SlowParts } from './page-data';
 import { confirmPage } from './pages/confirm-page';
 import { invalidFilterPage } from './pages/filter-form';
 import { scheduledCancelWarning } from './pages/list-actions';
@@ -36,6 +37,7 @@ import { runAgainPage } from './pages/run-again-page';
 import { singleResultHref, searchPage } from './pages/search-page';
 import { findPause, pausedName } from './pauses';
 import { readConditions, readSingleValue } from './read-conditions';
+import { RecentOperations } from './recent-operations';
 import { planRunAgain } from './run-again';
 import { bulkActions } from './view/links';
 import type { View } from './view/view';
@@ -60,6 +62,8 @@ export class DashboardPages {
     private readonly emailRecipients: EmailRecipientReader,
     private readonly charts: Charts,
     private readonly recentOutages: RecentOutages,
+    private readonly recent: RecentOperations,
+    private readonly receivers: ReceiverFinder,
   ) {}
 
   /** Renders the overview page "Now". */
@@ -88,7 +92,7 @@ export class DashboardPages {
       slow.fallBackOnTimeout('the chart', this.charts.readStepsWithoutWorker(window), []),
       slow.fallBackOnTimeout('past outages', this.operations.chart({ window: '1d' }), undefined),
       slow.fallBackOnTimeout('past outages', this.recentOutages.list(), []),
-      slow.fallBackOnTimeout('running operations', recentOperations(this.operations, view), []),
+      slow.fallBackOnTimeout('running operations', this.recent.of(view), []),
     ]);
     const chart = window === '1h' ? lastHour : history;
     const outages = chooseOutages(recent, (window === '1h' ? day : chart)?.outages ?? [], situation);
@@ -119,7 +123,13 @@ export class DashboardPages {
     } catch (error) {
       if (!(error instanceof InvalidRequestError)) throw error;
       const filter = { values: Object.fromEntries(query), channels: await this.channels.names() };
-      return { page: invalidFilterPage(view, { ...filter, error }), status: 400 };
+      const { channel, lane } = filter.values;
+      const isAmbiguous = error.path === 'lane' && error.rule.startsWith('must name one receiver');
+      const meanings = isAmbiguous ? await this.receivers.findMeanings(channel, lane!) : { byId: [], byName: [] };
+      return {
+        page: invalidFilterPage(view, { ...filter, error }, [...meanings.byId, ...meanings.byName]),
+        status: 400,
+      };
     }
   }
 
@@ -182,7 +192,7 @@ export class DashboardPages {
     const filter = read.fields(query, { actor: 'text', type: 'text', deliveryId: 'id', after: 'text' });
     const [page, operations] = await Promise.all([
       this.operations.audit({ ...filter, limit: pageSize }),
-      this.operations.operationList({ limit: 100 }),
+      this.operations.operationList({ limit: 100 }).then((latest) => this.recent.withReceiverNames(latest)),
     ]);
     const names = await this.names.of(page.events.flatMap((event) => auditedReceiver(event) ?? []));
     return { page: logPage(view, { filter, page, operations, nameOf: (place) => names.named(place).name }) };
@@ -226,7 +236,9 @@ export class DashboardPages {
    * @throws InvalidRequestError for an invalid filter
    */
   private async renderFilteredList(view: View, query: URLSearchParams): Promise<DashboardResponse> {
-    const conditions = await this.channels.correctSpelling(readConditions(query, view, ['after']));
+    const entered = await this.channels.correctSpelling(readConditions(query, view, ['after']));
+    // The buttons and tabs get the receiver that the rows are of, whatever its name means later.
+    const conditions = await this.receivers.withResolvedLane(entered);
     const after = readSingleValue(query, 'after') || undefined;
     const isLaterPage = after !== undefined;
     const slow = new SlowParts();
@@ -237,7 +249,7 @@ export class DashboardPages {
       })),
       slow.fallBackOnTimeout('the counts of its tabs', this.finder.countByState(conditions), undefined),
       this.channels.names(),
-      recentOperations(this.operations, view),
+      this.recent.of(view, conditions),
     ]);
     const isOnlyPage = !isLaterPage && page.next === undefined;
     const knownCount = isOnlyPage
@@ -258,6 +270,7 @@ export class DashboardPages {
       page: slow.addTimeoutWarning(
         messagesPage(view, {
           conditions,
+          entered,
           receiverName,
           page,
           hindrances,

@@ -1,5 +1,5 @@
-import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
+import { v7 as uuidv7 } from 'uuid';
 import { DeliveriesLogger } from '../../../options/src';
 import { ChannelList } from '../../../operations/src';
 import {
@@ -58,7 +58,7 @@ export class DashboardResponder {
       root,
       here: currentPagePath(request, depth),
       token,
-      once: randomUUID(),
+      once: uuidv7(),
       clock: Clock.fromRequest(request),
       canAct: false,
       canSeePayload: false,
@@ -101,9 +101,10 @@ export class DashboardResponder {
       const actor = await this.operators.requireActor(request);
       const back = form.get('back') ?? '';
       const key = form.has('once') ? JSON.stringify([actor, requestPath(request), form.toString()]) : undefined;
+      const servedAtMs = timeOfUuid(form.get('once') ?? '');
       for (const name of ['token', 'once', 'back']) form.delete(name);
       return this.sentForms.runOnce(key, () =>
-        work(form, actor, { ...view, here: isReturnAddress(back) ? back : 'now' }, query),
+        work(form, actor, { ...view, servedAtMs, here: isReturnAddress(back) ? back : 'now' }, query),
       );
     });
   }
@@ -139,6 +140,12 @@ export class DashboardResponder {
       );
     }
   }
+}
+
+/** Returns the time in a UUID of version 7, or undefined for any other text. */
+function timeOfUuid(text: string): number | undefined {
+  const [, high, low] = /^([\da-f]{8})-([\da-f]{4})-7/.exec(text) ?? [];
+  return high === undefined ? undefined : Number.parseInt(high + low, 16);
 }
 
 const errorResponse = (view: View, found: Problem): DashboardResponse => ({

@@ -18,13 +18,14 @@ import {
 } from '../../../operations/src';
 import { handlerChannels, handlersChannel, InvalidRequestError, isMissingRight } from '../../../queue/src';
 import type { DashboardResponse } from './answer';
-import { isRecent, recentOperations, SlowParts } from './page-data';
+import { isRecent, SlowParts } from './page-data';
 import type { ChartWindow } from './pages/chart-view';
 import { handlerPage, handlerWindows } from './pages/handler-page';
 import { handlerConditions } from './pages/handler-table';
 import { handlersPage } from './pages/handlers-page';
 import { processesPage } from './pages/processes-page';
 import { replayPage } from './pages/replay-page';
+import { RecentOperations } from './recent-operations';
 import { handlerHref, handlersPath } from './view/links';
 import type { View } from './view/view';
 
@@ -75,6 +76,7 @@ export class HandlerPages {
     private readonly descriptions: Descriptions,
     private readonly charts: Charts,
     private readonly processList: Processes,
+    private readonly recent: RecentOperations,
   ) {}
 
   /** Renders the table of all handlers, filtered by name or event type. */
@@ -121,7 +123,7 @@ export class HandlerPages {
       slow.fallBackOnTimeout('the charts', this.charts.readBacklog(window, channel, name), undefined),
       slow.fallBackOnTimeout('the charts', this.charts.readStepsWithoutWorker(window), []),
       slow.fallBackOnTimeout('the latest deliveries', this.loadLatestRows(view, handler), undefined),
-      slow.fallBackOnTimeout('running operations', recentOperations(operations, view), []),
+      slow.fallBackOnTimeout('running operations', this.recent.of(view, handlerConditions(handler)), []),
       slow.fallBackOnTimeout('the failures', this.loadFailureGroups(view, handler), []),
       slow.fallBackOnTimeout(
         'replays',
@@ -150,10 +152,7 @@ export class HandlerPages {
         listed: listed.find((each) => each.channel === channel && each.name === name),
         latest,
         hindrances: await this.finder.readHindrances(latest ?? []),
-        operations: recent.filter(
-          ({ conditions }) =>
-            (conditions.channel ?? channel) === channel && (conditions.handler ?? conditions.lane) === name,
-        ),
+        operations: recent,
         replays: replays.filter((each) => each.channel === channel && isRecent(each, view)),
       },
     );

@@ -1,5 +1,4 @@
-import { isDeepStrictEqual } from 'node:util';
-import { checksOmitted, type DeliveryOperations, type Operation, type Situation } from '../../../operations/src';
+import { checksOmitted, type Operation, type Situation } from '../../../operations/src';
 import { html } from '../../../pages/src';
 import { RequestTimeoutError } from '../../../queue/src';
 import { livePart, type PageContent, type View } from './view/view';
@@ -10,30 +9,6 @@ const endedOperationVisibleMs = 120_000;
 /** Whether a bulk operation or replay is still running, or ended so recently that pages show it. */
 export const isRecent = ({ endedAt }: Pick<Operation, 'endedAt'>, { clock }: View): boolean =>
   endedAt === null || clock.now.getTime() - endedAt.getTime() < endedOperationVisibleMs;
-
-/** Loads the bulk operations that are running or have just ended. */
-export async function recentOperations(operations: DeliveryOperations, view: View): Promise<readonly Operation[]> {
-  const latest = await operations.operationList({ limit: 5 });
-  const recent = latest.filter((each) => isRecent(each, view));
-  return recent.filter((each) => !isEmptyHalf(each, recent));
-}
-
-/**
- * Whether an operation is the half of `retry --waiting` that has found nothing, while the other half has found
- * deliveries. That command begins a `send` and a `retry` with the same conditions.
- */
-function isEmptyHalf(operation: Operation, recent: readonly Operation[]): boolean {
-  const { kind, expected, actor, conditions } = operation;
-  if (expected > 0 || (kind !== 'send' && kind !== 'retry')) return false;
-  const otherKind = kind === 'send' ? 'retry' : 'send';
-  return recent.some(
-    (other) =>
-      other.kind === otherKind &&
-      other.expected > 0 &&
-      other.actor === actor &&
-      isDeepStrictEqual(other.conditions, conditions),
-  );
-}
 
 /**
  * Tracks the parts of a page whose queries timed out. Such a part must neither hide the rest of the page, nor look as

@@ -48,7 +48,7 @@ export function errorToProblem(error: unknown, isCommand = false): Problem | und
 export const unexpectedProblem: Problem = {
   status: 500,
   title: 'Something went wrong',
-  text: 'The log of the application has the details. Deliveries are not affected.',
+  text: 'The log of the application has the details.',
   canReload: true,
 };
 

@@ -15,7 +15,8 @@ import { HandlerPages } from './handler-pages';
 import { failuresPage } from './pages/failure-view';
 import { receiverOrChannelConditions, receiverPage, maxLoadedReceivers, receiverWindows } from './pages/receiver-page';
 import { maxListedReceivers, receiversPage } from './pages/receivers-page';
-import { recentOperations, SlowParts } from './page-data';
+import { SlowParts } from './page-data';
+import { RecentOperations } from './recent-operations';
 import type { View } from './view/view';
 
 /** Maximum number of failure groups on the page "Failures". */
@@ -34,6 +35,7 @@ export class ReceiverPages {
     private readonly receivers: ReceiverList,
     private readonly handlerPages: HandlerPages,
     private readonly names: ReceiverNames,
+    private readonly recent: RecentOperations,
   ) {}
 
   /** Renders the list of receivers, or that of handlers if there can be no other receivers. */
@@ -55,11 +57,15 @@ export class ReceiverPages {
     const fields = await this.channels.correctSpelling(read.fields(query, { channel: 'text', lane: 'text' }));
     const [all, operations] = await Promise.all([
       this.groups.groups({ ...fields, limit: maxFailureGroups + 1, details: view.canSeePayload }, true),
-      recentOperations(this.operations, view),
+      this.recent.of(view, fields),
     ]);
+    const { channel, lane } = fields;
+    const receiver = channel !== undefined && lane !== undefined && { channel, lane };
+    const scope = receiver ? (await this.names.of([receiver])).named(receiver).name : channel;
     return {
       page: failuresPage(view, {
         groups: all.slice(0, maxFailureGroups),
+        scope,
         hasMore: all.length > maxFailureGroups,
         operations,
       }),
@@ -80,11 +86,11 @@ export class ReceiverPages {
     }
     const selection = receiverOrChannelConditions(receiver);
     const slow = new SlowParts();
-    const [chart, situation, page, recent, failures, all, state] = await Promise.all([
+    const [chart, situation, page, operations, failures, all, state] = await Promise.all([
       slow.fallBackOnTimeout('the charts', this.operations.chart({ window, ...selection }), undefined),
       this.operations.situation(),
       slow.fallBackOnTimeout('the latest deliveries', this.operations.list({ ...selection, limit: 10 }), undefined),
-      slow.fallBackOnTimeout('running operations', recentOperations(this.operations, view), []),
+      slow.fallBackOnTimeout('running operations', this.recent.of(view, selection), []),
       slow.fallBackOnTimeout(
         'the failures',
         this.operations.failures({ ...selection, limit: maxReceiverFailureGroups, details: view.canSeePayload }),
@@ -93,9 +99,6 @@ export class ReceiverPages {
       isOfHandlers ? slow.fallBackOnTimeout('the handlers', this.operations.handlers(), []) : [],
       this.names.readState(receiver),
     ]);
-    const operations = recent.filter(
-      ({ conditions }) => conditions.channel === selection.channel && (conditions.lane || undefined) === selection.lane,
-    );
     const latest = page?.deliveries ?? [];
     const hindrances = await this.finder.readHindrances(latest);
     const handlers = all.filter((each) => each.channel === receiver.channel);

@@ -5,7 +5,7 @@ const responseRetentionMs = 10_000;
 
 /**
  * Makes a double click act once, also without scripts: the second request gets the answer of the first. If it reaches
- * another process, the state of each message still keeps it from being retried or cancelled twice.
+ * another process, or comes later, the state of each delivery and `StaleForms` keep it from acting twice.
  */
 export class SentForms {
   /** The responses to recently submitted forms, by deduplication key. */

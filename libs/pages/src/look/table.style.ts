@@ -26,7 +26,7 @@ thead th { padding-block: .45rem; color: var(--dim); font-size: var(--text-xs); 
   .table tbody tr .fit { width: auto }
   .table tbody tr .main { order: -3; flex: 1 1 0; font-size: inherit }
   .table tbody tr .status { order: -2; max-width: 50%; text-align: end }
-  .table td:empty { display: none }
+  .table td:is(:empty, :has(> [data-live]:only-child:empty)) { display: none }
   .table td[data-label]::before { content: attr(data-label) " "; color: var(--dim) }
   .table tbody tr:has(> .control:first-child) { padding-inline-start: calc(var(--inset) + 2rem) }
   .table tbody tr .control:first-child { position: absolute; top: .85rem; inset-inline-start: var(--inset) }

@@ -12,7 +12,7 @@ import {
 import { bidiIsolated, deliveriesText, numberText } from '../view/text';
 import { form, link, type PageContent, type View } from '../view/view';
 import { listsOnlyHandlers } from './list-actions';
-import { spreadChoices } from './situation-view';
+import { probeExplanation, spreadChoices } from './situation-view';
 
 /** The data of the page that confirms a bulk action. */
 export interface ConfirmFacts {
@@ -53,8 +53,8 @@ export function confirmPage(view: View, facts: ConfirmFacts): PageContent {
 /** What happens after the click, for each bulk action. */
 const consequences: Readonly<Record<BulkAction, string>> = {
   cancel: 'The cancel starts after ten seconds. Until then, you can undo it.',
-  retry: 'One goes first for each handler or receiver. The others follow when it has succeeded.',
-  send: 'One goes first for each handler or receiver. The others follow when it has succeeded.',
+  retry: probeExplanation,
+  send: probeExplanation,
 };
 
 function question(view: View, { kind, conditions, preview: { count, capped } }: ConfirmFacts): string {

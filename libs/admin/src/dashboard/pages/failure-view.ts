@@ -5,13 +5,12 @@ import {
   type DeliveryDetail,
   errorInWords,
   type FailureGroup,
-  type Operation,
 } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
 import { handlerHref, handlersPath, messageHref, messagesHref, conditionsToQuery, receiverHref } from '../view/links';
 import { emptyState, form, link, livePart, type PageContent, type View } from '../view/view';
 import { bidiIsolated, numberText } from '../view/text';
-import { operationsView, refreshIntervalMs } from './operation-view';
+import { operationsView, refreshIntervalMs, type ShownOperation } from './operation-view';
 
 /** The details of the error of an attempt or of a failure group. */
 type ErrorDetails = Pick<FailureGroup, 'error' | 'statusCode' | 'message' | 'stack'> & {
@@ -130,22 +129,25 @@ function lackErrorMessages(groups: readonly FailureGroup[]): boolean {
 /** The data of the page "Failures". */
 export interface FailuresFacts {
   readonly groups: readonly FailureGroup[];
+  /** The name of the channel or receiver to which the page is limited. */
+  readonly scope: string | undefined;
   /** Whether there are more, smaller failure groups than the page lists. */
   readonly hasMore: boolean;
-  readonly operations: readonly Operation[];
+  readonly operations: readonly ShownOperation[];
 }
 
-export function failuresPage(view: View, { groups, hasMore, operations }: FailuresFacts): PageContent {
+export function failuresPage(view: View, { groups, scope, hasMore, operations }: FailuresFacts): PageContent {
+  const ofScope = scope === undefined ? '' : ` of ${scope}`;
   const list =
     groups.length > 0
       ? failureGroupList(view, groups)
-      : emptyState('No failures', 'No delivery has failed or is being retried.');
+      : emptyState('No failures', `No delivery${ofScope} has failed or is being retried.`);
   return {
-    title: 'Failures',
+    title: `Failures${ofScope}`,
     nav: 'failures',
     refresh: refreshIntervalMs(operations),
     main: html`${heading({
-      title: 'Failures',
+      title: bidiIsolated(`Failures${ofScope}`),
       details: [
         'Deliveries that have failed or are being retried, by error and the place where it was thrown.' +
           (view.hasOnlyHandlers ? '' : " Your application's own failures come first."),

@@ -1,7 +1,14 @@
-import { card, heading, html, type Html } from '../../../../pages/src';
-import { conditionNames, conditionTexts, type DeliveryConditions } from '../../../../operations/src';
-import { conditionsToQuery } from '../view/links';
+import { card, heading, html, type Html, type HtmlValue } from '../../../../pages/src';
+import {
+  conditionNames,
+  conditionTexts,
+  type DeliveryConditions,
+  isInstant,
+  type Receiver,
+} from '../../../../operations/src';
+import { conditionsToQuery, withQuery } from '../view/links';
 import { hiddenInputs, link, type PageContent, type View } from '../view/view';
+import { bidiIsolated } from '../view/text';
 
 type ConditionName = keyof DeliveryConditions;
 
@@ -11,7 +18,7 @@ export interface Filter {
   readonly values: Readonly<Record<string, string>>;
   readonly channels: readonly string[];
   /** Why the filter is invalid. `path` names the field. */
-  readonly error?: { readonly path: string; readonly message: string };
+  readonly error?: { readonly path: string; readonly rule: string };
 }
 
 /** The label of a condition in the filter form and on its chip. */
@@ -19,6 +26,13 @@ export function conditionLabel({ hasOnlyHandlers }: View, name: ConditionName): 
   // Operators know receivers; lanes are how channels separate them.
   if (name === 'lane') return hasOnlyHandlers ? 'Handler' : 'Receiver';
   return name === 'channel' && hasOnlyHandlers ? 'Among' : conditionTexts[name].label;
+}
+
+/** Renders the value of a condition. A lane is shown as the name of its receiver, if that is known. */
+export function conditionValue(view: View, name: ConditionName, value: unknown, receiverName?: string): HtmlValue {
+  if (name === 'ids') return `${(value as string[]).length} selected`;
+  if (isInstant(name)) return view.clock.time(value as Date);
+  return bidiIsolated(name === 'lane' ? (receiverName ?? (String(value) || 'none')) : String(value));
 }
 
 /** Converts conditions to the values of the filter form's fields, with times in the user's time zone. */
@@ -76,11 +90,24 @@ export function filterForm(view: View, { values, channels, error }: Filter): Htm
   </details>`;
 }
 
-/** Renders the page that replaces the list if its filter is invalid, with the form as it was filled in. */
-export const invalidFilterPage = (view: View, filter: Required<Filter>): PageContent => ({
-  title: 'Check the filter',
-  nav: 'messages',
-  main: html`${heading({ above: link(view, 'messages', 'Deliveries'), title: 'Check the filter' })}
-    <p class="notice bad" id="refused" role="alert">${filter.error.message}</p>
-    ${card({}, filterForm(view, filter))}`,
-});
+/**
+ * Renders the page that replaces the list if its filter is invalid, with the form as it was filled in.
+ *
+ * @param meanings the receivers among which the operator has to choose
+ */
+export function invalidFilterPage(view: View, filter: Required<Filter>, meanings: readonly Receiver[]): PageContent {
+  const { path, rule } = filter.error;
+  const field = conditionNames.find((name) => name === path);
+  const choices = meanings.map(({ channel, lane, name }) => {
+    const href = withQuery('messages', { ...filter.values, channel, lane: lane! });
+    return html`<li><span>${link(view, href, bidiIsolated(`${name} of ${channel}`))} <span class="dim">${name !== lane && lane}</span></span></li>`;
+  });
+  return {
+    title: 'Check the filter',
+    nav: 'messages',
+    main: html`${heading({ above: link(view, 'messages', 'Deliveries'), title: 'Check the filter' })}
+      <p class="notice bad" id="refused" role="alert">${field ? conditionLabel(view, field) : path.slice(0, 100)} ${rule}.</p>
+      ${choices.length > 0 && card({ title: 'Which do you mean?', isFlush: true }, html`<ul class="rows">${choices}</ul>`)}
+      ${card({}, filterForm(view, filter))}`,
+  };
+}

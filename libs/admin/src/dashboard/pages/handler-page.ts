@@ -6,7 +6,6 @@ import {
   type FailureGroup,
   type HandlerView,
   type ListedHandler,
-  type Operation,
   problemsOfHandler,
   type ProcessView,
   type Replay,
@@ -34,7 +33,7 @@ import {
 } from './handler-table';
 import { messageTable, deliveryRow, subjectHint } from './message-table';
 import type { Hindrances } from './message-words';
-import { operationsView, refreshIntervalMs } from './operation-view';
+import { operationsView, refreshIntervalMs, type ShownOperation } from './operation-view';
 import { replayLink } from './processes-page';
 import { replaysView } from './replay-page';
 import { pauseSentence } from './situation-view';
@@ -57,7 +56,7 @@ export interface HandlerFacts {
   readonly processes: readonly ProcessView[] | undefined;
   readonly window: ChartWindow;
   readonly hindrances: Hindrances;
-  readonly operations: readonly Operation[];
+  readonly operations: readonly ShownOperation[];
   readonly failures: readonly FailureGroup[];
   readonly replays: readonly Replay[];
 }

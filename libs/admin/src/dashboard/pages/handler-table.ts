@@ -13,7 +13,7 @@ import { emailHandlersChannel, pendingStates } from '../../../../queue/src';
 import { handlerHref, handlersPath, messagesHref, withQuery } from '../view/links';
 import { link, type View } from '../view/view';
 import { bidiIsolated, breakableName, durationText, numberText, spanText } from '../view/text';
-import { situationTone } from './situation-view';
+import { severityLabel, situationTone } from './situation-view';
 
 /** The delivery states for which the table of handlers shows counts. */
 const countedStates = [...pendingStates, 'failed'] as const;
@@ -106,7 +106,9 @@ export const stateStats = (view: View, handlers: readonly HandlerView[], conditi
 export function handlerBadge(handler: HandlerView, situation: Situation): Html {
   const { label } = handler;
   const [worst] = problemsOfHandler(handler, situation);
-  if (worst && worst.severity !== 'note') return badge(situationTone(worst), label);
+  if (worst && worst.severity !== 'note') {
+    return badge(situationTone(worst), label === 'Warning' ? severityLabel(worst) : label);
+  }
   if (label === 'Retrying') return badge('warn', label);
   if (label === 'Healthy') return badge('good', label);
   return badge(label === 'Running' ? 'info' : 'plain', label);

@@ -4,7 +4,7 @@ import { askingAction, conditionsToQuery, confirmHref } from '../view/links';
 import { link, menu, type View } from '../view/view';
 import { numberText } from '../view/text';
 import { tabStates, tabName } from './list-tabs';
-import { spreadChoices } from './situation-view';
+import { probeExplanation, spreadChoices } from './situation-view';
 
 /** The filter of a list of deliveries, with its counts by state. */
 interface ListSummary {
@@ -33,9 +33,6 @@ export function listActions(view: View, listed: ListSummary, asOf: Date): HtmlVa
   // Sending due deliveries only ends the holds of their receivers.
   const canStart = ['failed', 'retrying', 'waiting', 'pending'].includes(tab) || (tab === 'due' && !ofHandlers);
   const sendLabel = ofHandlers ? 'Run all now' : 'Send all';
-  const order = ofHandlers
-    ? 'One runs first; the others follow when it has succeeded.'
-    : 'One goes first to each receiver; the others follow when it has arrived.';
   const kind = tab === 'failed' ? 'retry' : 'send';
   const details = link(view, confirmHref(kind, conditions), 'See what this includes');
   const start = menu(view, {
@@ -43,7 +40,7 @@ export function listActions(view: View, listed: ListSummary, asOf: Date): HtmlVa
     isKey: true,
     action: askingAction('begin'),
     fields: { ...fields, kind },
-    explanation: html`${order} ${warning !== undefined && 'Scheduled ones keep their time.'} ${details}`,
+    explanation: html`${probeExplanation} ${warning !== undefined && 'Scheduled ones keep their time.'} ${details}`,
     name: 'over',
     choices: spreadChoices,
   });

@@ -5,14 +5,13 @@ import {
   type AuditPage,
   eventsText,
   isInstant,
-  type Operation,
   type Receiver,
 } from '../../../../operations/src';
 import { messageHref, receiverHref, replayHref, withQuery } from '../view/links';
-import { everyChannel } from '../../../../queue/src';
+import { everyChannel, hasHandlers } from '../../../../queue/src';
 import { emptyState, link, type PageContent, type View } from '../view/view';
 import { bidiIsolated, deliveriesText } from '../view/text';
-import { isActive, operationsView, operationProgressSentence } from './operation-view';
+import { isActive, operationsView, operationProgressSentence, type ShownOperation } from './operation-view';
 
 /** The text of a log entry, by the type of its audit event. */
 const auditEventTexts: Readonly<Record<string, string>> = {
@@ -30,7 +29,7 @@ export interface LogFacts {
   readonly filter: AuditFilter;
   readonly page: AuditPage;
   /** The latest bulk operations. */
-  readonly operations: readonly Operation[];
+  readonly operations: readonly ShownOperation[];
   /** Returns the display name of a receiver. */
   readonly nameOf: (receiver: ReceiverKey) => string;
 }
@@ -157,7 +156,8 @@ function describeSingleEntry(view: View, { type, actor, deliveryId, payload }: A
   const actionText =
     type === 'delivery_cancelled' && actor === 'tenant' ? 'Skipped a delivery' : (auditEventTexts[type] ?? type);
   if (deliveryId) {
-    return html`${link(view, messageHref(deliveryId), actionText)} <span class="dim">${receiver?.channel}</span>`;
+    const owner = receiver && `of ${hasHandlers(receiver.channel) ? 'a handler' : receiver.channel}`;
+    return html`${link(view, messageHref(deliveryId), actionText)} <span class="dim">${owner}</span>`;
   }
   if (!receiver) return html`${actionText}`;
   if (receiver.channel === everyChannel) return html`${actionText} everything`;

@@ -255,7 +255,7 @@ function orderedCancelMenu(view: View, { delivery, behind = {} }: MessageFacts):
     label: 'Cancel',
     action: 'cancel',
     fields: { id: delivery.id },
-    explanation: warning ? `This delivery cannot be retried afterwards. ${warning}` : cancelExplanation(delivery),
+    explanation: [cancelExplanation(delivery), warning].filter(Boolean).join(' '),
     name: 'restartAgeBehind',
     choices: warning ? [{ value: 'true', label: 'Cancel it, and restart their age' }, plainChoice] : [plainChoice],
   });
@@ -266,7 +266,11 @@ function cancelExplanation(delivery: DeliveryDetail): string {
   if (hasLatestOnlyKey(delivery)) return 'It cannot be retried afterwards, and no older event of its key runs instead.';
   const goes = hasHandlers(delivery.channel) ? 'runs' : 'goes out';
   const retried = hasHandlers(delivery.channel) ? 'retried' : 'sent';
-  return `The next delivery of ${orderingKeyText(delivery)} ${goes} instead. This one cannot be ${retried} afterwards.`;
+  const canRunAgain = hasHandlers(delivery.channel) && whyCannotRunAgain(delivery) === undefined;
+  const afterwards = canRunAgain
+    ? 'This one loses its place, but “Run again” can then queue its event behind the others.'
+    : `This one cannot be ${retried} afterwards.`;
+  return `The next delivery of ${orderingKeyText(delivery)} ${goes} instead. ${afterwards}`;
 }
 
 /** The rows of the card "Details" about a handler's run: when, how long and in which process. */

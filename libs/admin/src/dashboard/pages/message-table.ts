@@ -149,10 +149,14 @@ export function messageTable(view: View, sourceRows: readonly MessageRow[], opti
     {
       isShown: rows.some(wasRetriedOrFailed),
       column: { label: 'Attempts', kind: 'number' },
-      cell: ({ progress }) => progress?.attempts || false,
+      cell: ({ id, progress }) => liveCell(`attempts-${id}`, progress?.attempts || false),
     },
     { isShown: showsProcess && rows.some(processCell), column: { label: 'Process' }, cell: processCell },
-    { isShown: rows.some(durationCell), column: { label: 'Took', kind: 'number' }, cell: durationCell },
+    {
+      isShown: rows.some(durationCell),
+      column: { label: 'Took', kind: 'number' },
+      cell: (row) => liveCell(`took-${row.id}`, durationCell(row)),
+    },
     {
       isShown: true,
       column: { label: 'Time', kind: 'fit' },
@@ -188,6 +192,9 @@ function withLeadingColumn(columns: readonly OptionalColumn[], rows: readonly Me
     column: { ...leading.column, kind: 'main' },
   });
 }
+
+/** Wraps the content of a cell that an open list keeps up to date. */
+const liveCell = (name: string, content: HtmlValue): Html => html`<span data-live="${name}">${content}</span>`;
 
 const subjectCell = (view: View, { subject }: MessageRow): HtmlValue =>
   subject !== null && link(view, withQuery('search', { q: subject }), clippedText(subject));
@@ -274,9 +281,12 @@ function receiverCell(view: View, row: MessageRow): Html {
     : receiverLink;
 }
 
-/** Renders the checkbox that selects a row. Successful deliveries have none, because operations don't change them. */
-function checkboxCell({ id, title, subject, receiver, destination, state }: MessageRow): Html | false {
-  if (state.tone === 'good') return false;
+/** Whether a row has a checkbox. Successful deliveries have none, because operations don't change them. */
+export const isSelectable = ({ state }: MessageRow): boolean => state.tone !== 'good';
+
+function checkboxCell(row: MessageRow): Html | false {
+  if (!isSelectable(row)) return false;
+  const { id, title, subject, receiver, destination } = row;
   const name = [title, subject, 'to', receiver.lane === null ? destination : receiver.name].filter(Boolean).join(' ');
   return html`<input type="checkbox" name="id" value="${id}" form="chosen" aria-label="Select ${name}${subject === null && `, ${shortId(id)}`}" />`;
 }

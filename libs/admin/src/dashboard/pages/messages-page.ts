@@ -1,27 +1,27 @@
-import { card, heading, html, type Html, type HtmlValue } from '../../../../pages/src';
+import { card, heading, html, type Html } from '../../../../pages/src';
 import {
   type CappedCount,
   type DeliveryConditions,
   type DeliveryPage,
-  isInstant,
   listStart,
-  type Operation,
   type StateCounts,
 } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
-import { askingAction, messagesHref } from '../view/links';
+import { askingAction, conditionsToQuery, messagesHref, receiverPart } from '../view/links';
 import { emptyState, hiddenInputs, type PageContent, type View } from '../view/view';
-import { capitalized, bidiIsolated, numberText } from '../view/text';
-import { filterForm, filterValues, conditionLabel } from './filter-form';
+import { capitalized, numberText } from '../view/text';
+import { filterForm, filterValues, conditionLabel, conditionValue } from './filter-form';
 import { listsOnlyHandlers, listActions } from './list-actions';
 import { listTabs, tabName } from './list-tabs';
-import { type MessageRow, messageTable, deliveryRow, subjectHint } from './message-table';
+import { isSelectable, type MessageRow, messageTable, deliveryRow, subjectHint } from './message-table';
 import type { Hindrances } from './message-words';
-import { operationsView, refreshIntervalMs } from './operation-view';
+import { operationsView, refreshIntervalMs, type ShownOperation } from './operation-view';
 
 /** The data of the page that lists deliveries. */
 export interface MessagesFacts {
   readonly conditions: DeliveryConditions;
+  /** The conditions as the operator has entered them, perhaps with a name for the lane. */
+  readonly entered: DeliveryConditions;
   /** The name of the receiver that the conditions select. */
   readonly receiverName: string | undefined;
   readonly page: DeliveryPage;
@@ -35,7 +35,7 @@ export interface MessagesFacts {
   /** Whether this is a page of the list after the first. */
   readonly isLaterPage: boolean;
   readonly channels: readonly string[];
-  readonly operations: readonly Operation[];
+  readonly operations: readonly ShownOperation[];
 }
 
 /** Renders the list of deliveries with its tabs, filter and bulk actions. */
@@ -53,7 +53,7 @@ export function messagesPage(view: View, facts: MessagesFacts): PageContent {
     ${card(
       { isFlush: true },
       html`<div class="toolbar">
-          ${listTabs(view, conditions, counts, count)} ${filterForm(view, { values: filterValues(view, conditions), channels })} ${filterChips(view, facts)}
+          ${listTabs(view, conditions, counts, count)} ${filterForm(view, { values: filterValues(view, facts.entered), channels })} ${filterChips(view, facts)}
         </div>
         <a class="new" href="" data-new hidden></a>`,
       page.deliveries.length > 0 ? selectableTable(view, facts, rows) : emptyListView(facts),
@@ -120,18 +120,13 @@ function listTitle(count: CappedCount | undefined, tab: string): string {
 function filterChips(view: View, { conditions, receiverName }: MessagesFacts): Html | false {
   // The channel of a handler only tells it from an email handler of the same name, so the two share a chip.
   const isPair = conditions.handler !== undefined && hasHandlers(conditions.channel ?? '');
-  const valueView = (name: keyof DeliveryConditions, value: unknown): HtmlValue => {
-    if (name === 'ids') return `${(value as string[]).length} selected`;
-    if (isInstant(name)) return view.clock.time(value as Date);
-    return bidiIsolated(name === 'lane' ? (receiverName ?? String(value)) : String(value));
-  };
   const filterNames = activeFilterNames(conditions).filter((name) => !isPair || name !== 'channel');
   return (
     filterNames.length > 0 &&
     html`<ul class="chips">
       ${filterNames.map((name) => {
         const { [name]: value, ...others } = conditions;
-        const text = valueView(name, value);
+        const text = conditionValue(view, name, value, receiverName);
         return html`<li>
           <span class="dim">${conditionLabel(view, name)}</span> ${text}
           <a href="${view.root}${messagesHref(isPair && name === 'handler' ? { ...others, channel: undefined } : others)}" aria-label="Remove the filter ${conditionLabel(view, name)}"
@@ -148,8 +143,9 @@ const selectableTable = (view: View, { conditions }: MessagesFacts, rows: readon
   html`<div class="scrolls">${messageTable(view, rows, { canSelect: view.canAct })}</div>
   ${
     view.canAct &&
+    rows.some(isSelectable) &&
     html`<form class="chosen" id="chosen" method="post" action="${view.root}${askingAction('selected')}" data-chosen>
-      ${hiddenInputs({ token: view.token, once: view.once, back: view.here })}
+      ${hiddenInputs({ token: view.token, once: view.once, back: view.here, ...conditionsToQuery(receiverPart(conditions)) })}
       <output>Selected deliveries:</output>
       ${conditions.state !== 'scheduled' && html`<button class="slim key" name="act" value="send">${listsOnlyHandlers(view, conditions) ? 'Run now' : 'Send now'}</button>`}
       <button class="slim danger" name="act" value="cancel">Cancel</button>

@@ -5,7 +5,6 @@ import {
   databaseTrouble,
   explain,
   type HandlerView,
-  type Operation,
   pendingText,
   type Situation,
 } from '../../../../operations/src';
@@ -18,14 +17,14 @@ import { backlogChart, deliveryTimeChart } from './backlog-charts';
 import { activityCard, windowText, chartTotals, type ChartWindow, windowTabs } from './chart-view';
 import { countWaiting, stateStats } from './handler-table';
 import { firstHandlerCard, handlersCard } from './handlers-page';
-import { operationsView, refreshIntervalMs } from './operation-view';
+import { operationsView, refreshIntervalMs, type ShownOperation } from './operation-view';
 import { type ListedOutage, outagesView } from './outages-view';
-import { situationTone, situationView } from './situation-view';
+import { severityLabel, situationTone, situationView } from './situation-view';
 
 /** The data of the overview page "Now". */
 export interface NowFacts {
   readonly situation: Situation;
-  readonly operations: readonly Operation[];
+  readonly operations: readonly ShownOperation[];
   /** The attempts over time. Missing if the database doesn't respond, or not in time. */
   readonly chart: Chart | undefined;
   /** The backlog and the delivery time over the same period, which may be a few seconds older. */
@@ -181,7 +180,7 @@ function channelBadge({ channel, pauses, delivered, waiting }: ChannelState, sit
   if (pauses.length > 0 || all.some(({ kind }) => kind === 'all_paused')) return badge('plain', 'Paused');
   const worst = all.find((each) => (each.receiver?.channel ?? each.channel) === channel);
   if (worst?.severity === 'critical') return badge('bad', 'Critical');
-  if (worst?.severity === 'warning') return badge(situationTone(worst), 'Warning');
+  if (worst?.severity === 'warning') return badge(situationTone(worst), severityLabel(worst));
   if (situation.retries?.some((each) => each.channel === channel)) return badge('warn', 'Retrying');
   if (delivered > 0) return badge('good', 'Sending');
   return badge('plain', waiting > 0 ? 'Waiting' : 'Idle');

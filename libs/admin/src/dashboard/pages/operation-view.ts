@@ -1,9 +1,20 @@
 import { html, type Html } from '../../../../pages/src';
-import { causeOf, hasSucceeded, type Operation, resultsText, selectsHandlers } from '../../../../operations/src';
+import {
+  causeOf,
+  conditionNames,
+  hasSucceeded,
+  type Operation,
+  resultsText,
+  selectsHandlers,
+} from '../../../../operations/src';
 import type { Sentence } from '../view/clock';
 import { messagesHref } from '../view/links';
 import { form, livePart, type View } from '../view/view';
 import { deliveriesText, numberText } from '../view/text';
+import { conditionLabel, conditionValue } from './filter-form';
+
+/** A bulk operation, with the name of the receiver that its conditions select. */
+export type ShownOperation = Operation & { readonly receiverName?: string };
 
 /** The verb forms that describe the progress of each kind of bulk operation. */
 const progressVerbs = {
@@ -21,14 +32,14 @@ export const refreshIntervalMs = (operations: readonly Operation[]): number =>
   operations.some(isActive) ? 1_000 : 5_000;
 
 /** Renders the progress of bulk operations, as a part of the page that refreshes itself. */
-export const operationsView = (view: View, operations: readonly Operation[]): Html =>
+export const operationsView = (view: View, operations: readonly ShownOperation[]): Html =>
   livePart(
     'operations',
     operations.map((operation) => operationView(view, operation)),
   );
 
 /** Renders the progress of a bulk operation, with the button that stops or reverses it. */
-const operationView = (view: View, operation: Operation): Html => {
+const operationView = (view: View, operation: ShownOperation): Html => {
   const { id, status, done, expected, canRestore, conditions } = operation;
   const stop = form(view, 'stop', { operation: id }, html`<button>${status === 'starting' ? 'Undo' : 'Stop'}</button>`);
   const restore = canRestore && form(view, 'restore', { operation: id }, html`<button>Bring them back</button>`);
@@ -41,6 +52,7 @@ const operationView = (view: View, operation: Operation): Html => {
         ${view.clock.sentence(operationProgressSentence(view, operation))}
         ${!isActive(operation) && html`<a href="${view.root}${messagesHref({ ...conditions, status: undefined, state: undefined })}">See them</a>`}
       </p>
+      <p><small>${selectionView(view, operation)}</small></p>
       ${
         status === 'running' &&
         html`<progress value="${done}" max="${Math.max(1, expected)}" aria-label="Progress">${done} of ${expected}</progress>`
@@ -49,6 +61,16 @@ const operationView = (view: View, operation: Operation): Html => {
     ${button}
   </div>`;
 };
+
+/** Names the deliveries that an operation has selected, such as `Channel: webhooks · Receiver: Acme`. */
+function selectionView(view: View, { conditions, receiverName }: ShownOperation): Html[] {
+  const given = conditionNames.filter((name) => conditions[name] !== undefined);
+  const narrowing = given.filter((name) => name !== 'status' && name !== 'state');
+  return (narrowing.length > 0 ? narrowing : given).map((name, nth) => {
+    const label = name !== 'ids' && `${conditionLabel(view, name)}: `;
+    return html`${nth > 0 && ' · '}${label}${conditionValue(view, name, conditions[name], receiverName)}`;
+  });
+}
 
 /** Describes the progress or the result of a bulk operation in words. */
 export function operationProgressSentence(view: View, operation: Operation): Sentence {

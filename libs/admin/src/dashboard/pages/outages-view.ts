@@ -1,15 +1,24 @@
-import { maxRecentOutages, type Outage, type RecentOutage, type Situation } from '../../../../operations/src';
+import {
+  maxListedOutages,
+  type Outage,
+  outageFailureConditions,
+  type RecentOutage,
+  type Situation,
+} from '../../../../operations/src';
 import { html, type Html } from '../../../../pages/src';
 import { messagesHref, receiverHref } from '../view/links';
 import { deliveriesText, durationText } from '../view/text';
-import { link, type View } from '../view/view';
+import { foldedRows, link, type View } from '../view/view';
 
 /** An outage, with the outcome of its deliveries if that is known. */
-export type ListedOutage = Outage & Pick<RecentOutage, 'outcome'>;
+export type ListedOutage = Outage & Partial<Pick<RecentOutage, 'failures' | 'outcome'>>;
+
+/** The number of outages that are visible at first. The others open with a click. */
+const maxVisibleOutages = 3;
 
 /**
  * Chooses the outages for the overview: those of the last hour, and older ones that explain failed deliveries or a
- * backlog. Those with the most failures come first.
+ * backlog. Those with the most failures come first, and then the longest.
  */
 export function chooseOutages(
   lastHour: readonly RecentOutage[],
@@ -23,7 +32,8 @@ export function chooseOutages(
   const isListed = ({ channel, lane, from }: Outage): boolean =>
     lastHour.some((each) => each.channel === channel && each.lane === lane && each.from.getTime() === from.getTime());
   const others = charted.filter((each) => each.until && !isListed(each) && (each.failed > 0 || isBehind(each)));
-  return [...lastHour, ...others.slice(0, maxRecentOutages)].toSorted((a, b) => b.failed - a.failed);
+  const lengthMs = ({ from, until }: Outage): number => until!.getTime() - from.getTime();
+  return [...lastHour, ...others].toSorted((a, b) => b.failed - a.failed || lengthMs(b) - lengthMs(a));
 }
 
 /** Renders the card with the outages of receivers. */
@@ -32,8 +42,12 @@ export const outagesView = (view: View, outages: readonly ListedOutage[]): Html 
   html`<section class="card flush">
     <header><h2>Outages</h2></header>
     <ul class="rows">
-      ${outages.map((outage) => outageLine(view, outage))}
+      ${foldedRows(
+        outages.map((outage) => outageLine(view, outage)),
+        maxVisibleOutages,
+      )}
     </ul>
+    ${outages.length >= maxListedOutages && html`<footer>There may be more. The page of each receiver lists its own.</footer>`}
   </section>`;
 
 function outageLine(view: View, outage: ListedOutage): Html {
@@ -47,14 +61,10 @@ function outageLine(view: View, outage: ListedOutage): Html {
 }
 
 /** The URL of the deliveries that failed in an outage, or else of its receiver. */
-function outageHref({ channel, lane, from, until, failed, outcome }: ListedOutage): string {
-  if (failed === 0) return receiverHref({ channel, lane });
-  // An outcome also counts the deliveries that were given up after the outage.
-  const end = until && !outcome && { until };
-  return messagesHref({ status: 'failed', channel, ...(lane !== null && { lane }), from, ...end });
-}
+const outageHref = (outage: ListedOutage): string =>
+  outage.failed === 0 ? receiverHref(outage) : messagesHref(outage.failures ?? outageFailureConditions(outage));
 
-/** Says whether the deliveries of an outage have arrived. */
+/** Says what is known about the deliveries of an outage. Those that were retried since leave no trace of it. */
 function outcomeText({ failed, outcome }: ListedOutage): string {
   const cancelled = outcome?.cancelled ?? 0;
   const sentences = [
@@ -63,5 +73,5 @@ function outcomeText({ failed, outcome }: ListedOutage): string {
     outcome?.isWaiting && 'Some of its deliveries still wait.',
   ].filter(Boolean);
   if (sentences.length > 0) return sentences.join(' ');
-  return outcome ? 'Everything has been delivered.' : 'No delivery was given up.';
+  return outcome ? 'Everything has been delivered.' : '';
 }

@@ -8,7 +8,6 @@ import {
   explain,
   type FailureGroup,
   type HandlerView,
-  type Operation,
   pendingText,
   type ReceiverHealth,
   type Situation,
@@ -40,7 +39,7 @@ import { handlersCard } from './handlers-page';
 import { messageTable, deliveryRow } from './message-table';
 import type { Hindrances } from './message-words';
 import { outagesView } from './outages-view';
-import { operationsView, refreshIntervalMs } from './operation-view';
+import { operationsView, refreshIntervalMs, type ShownOperation } from './operation-view';
 import { receiverBadgeState, receiverProblems, receiverTable } from './receiver-table';
 import { bulkExplanation, pauseMenu, pauseSentence, sendAllLabel, spreadChoices } from './situation-view';
 
@@ -54,7 +53,7 @@ export interface ReceiverFacts {
   readonly window: ChartWindow;
   readonly latest: readonly DeliverySummary[];
   readonly hindrances: Hindrances;
-  readonly operations: readonly Operation[];
+  readonly operations: readonly ShownOperation[];
   readonly failures: readonly FailureGroup[];
   /** The channel's handlers, if the page shows a channel of handlers. */
   readonly handlers: readonly HandlerView[];
@@ -67,9 +66,6 @@ export const receiverWindows = ['6h', '1d', '2d'] as const;
 
 /** Maximum number of receivers that the page of a channel loads. It lists the first ten. */
 export const maxLoadedReceivers = 50;
-
-/** Maximum number of outages that a receiver's page lists. */
-const maxListedOutages = 5;
 
 /** Renders the page of a receiver, or of a whole channel with its receivers. */
 export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
@@ -118,7 +114,7 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
         html`<div class="columns">${card({}, rateChart(view, chart))} ${card({}, latencyChart(view, chart))}</div>`,
       ],
     )}
-    ${livePart('outages', chart && outagesView(view, chart.outages.slice(0, maxListedOutages)))}
+    ${livePart('outages', chart && outagesView(view, chart.outages))}
     ${
       latest.length > 0 &&
       card(

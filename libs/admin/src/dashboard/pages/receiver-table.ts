@@ -7,7 +7,7 @@ import { link, type View } from '../view/view';
 import { breakableName, numberText } from '../view/text';
 import { stateView } from './message-table';
 import type { BadgeState } from './message-words';
-import { situationTone } from './situation-view';
+import { severityLabel, situationTone } from './situation-view';
 
 /** Returns the problems that the overview page reports about this receiver, worst first. */
 export const receiverProblems = ({ channel, lane }: ReceiverHealth, situation: Situation): Situation[] =>
@@ -41,7 +41,7 @@ export function receiverBadgeState(receiver: ReceiverHealth, situation: Situatio
       detail: [lastError === null ? 'since ' : `${lastError} since `, failingSince],
     };
   }
-  if (problem('obstacle')) return { tone, label: 'Warning', detail: [] };
+  if (problem('obstacle')) return { tone, label: severityLabel(worst!), detail: [] };
   if (problem('behind')) return { tone, label: 'Behind', detail: [] };
   if (problem('answers_again')) return { tone, label: 'Answers again', detail: [] };
   return lastSuccessAt

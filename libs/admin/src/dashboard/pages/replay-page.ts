@@ -25,8 +25,15 @@ export interface ReplayFacts {
   /** The values of the replay form as it was filled in. */
   readonly values: Readonly<Record<string, string>>;
   readonly planned?: PreviewedReplay | undefined;
-  readonly error?: { readonly path: string; readonly message: string };
+  readonly error?: { readonly path: string; readonly rule: string };
 }
+
+/** The labels of the form's text fields, by their names. */
+const fieldLabels = new Map([
+  ['from', 'Recorded from'],
+  ['until', 'Recorded before'],
+  ['subject', 'Subject'],
+]);
 
 export const isRunning = ({ status }: Replay): boolean => status === 'running';
 
@@ -45,7 +52,7 @@ export function replayPage(view: View, facts: ReplayFacts): PageContent {
       title: bidiIsolated(title),
       details: ['Gives the handler stored events, oldest first. Leave the fields empty for all that it never got.'],
     })}
-    ${error && html`<p class="notice bad" id="refused" role="alert">${error.message}</p>`}
+    ${error && html`<p class="notice bad" id="refused" role="alert">${fieldLabels.get(error.path) ?? error.path.slice(0, 100)} ${error.rule}.</p>`}
     ${planned ? previewCard(viewWithoutPreview, planned) : replaysView(viewWithoutPreview, replays)} ${card({ title: 'Events' }, requestForm(view, facts))}`,
   };
 }
@@ -61,7 +68,7 @@ function requestForm(view: View, { handler, values, error }: ReplayFacts): Html 
   };
   return html`<form class="replay" action="${view.root}replay">
     ${hiddenInputs({ handler: handler.name, channel: handler.channel })}
-    ${field('from', 'Recorded from')} ${field('until', 'Recorded before')} ${field('subject', 'Subject')}
+    ${[...fieldLabels].map(([name, label]) => field(name, label))}
     <label class="check"><input type="checkbox" name="again" value="true" ${values.again === 'true' && html`checked`} /> Also events that the handler already got</label>
     <button name="preview" value="true">Preview</button>
   </form>`;

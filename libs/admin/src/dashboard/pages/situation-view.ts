@@ -16,11 +16,12 @@ import {
   messagesHref,
   receiverConditions,
   conditionsToQuery,
+  confirmHref,
   receiverHref,
   waitingConditions,
 } from '../view/links';
-import { form, link, livePart, menu, type View } from '../view/view';
-import { channelText, deliveriesText, numberText } from '../view/text';
+import { foldedRows, form, link, livePart, menu, type View } from '../view/view';
+import { channelText, deliveriesText } from '../view/text';
 
 /** The durations over which an operator can spread a bulk operation or replay. */
 export const spreadChoices = [
@@ -53,10 +54,16 @@ export function situationTone({ severity, kind, harm, error, isOver }: Situation
   return isOver || canWait ? 'warn' : 'bad';
 }
 
+/** Returns the label of a problem's badge. An amber warning has its own, so that colour alone tells nothing. */
+export function severityLabel(situation: Situation): string {
+  if (situationTone(situation) !== 'warn') return severityLabels[situation.severity];
+  return situation.isOver ? 'Follow up' : 'Watch';
+}
+
 function severityBadge(situation: Situation): Html {
   if (situation.kind === 'nothing_yet') return badge('plain', 'Ready');
   if (situation.retries) return badge('warn', 'Retrying');
-  return badge(situationTone(situation), severityLabels[situation.severity]);
+  return badge(situationTone(situation), severityLabel(situation));
 }
 
 /** Maximum number of problems that are visible below the worst one. The others open with a click. */
@@ -68,7 +75,7 @@ export function situationView(view: View, situation: Situation): Html {
   const { further } = situation;
   const href = (situation.receiver ?? situation.handler) ? problemHref(situation) : undefined;
   const title = view.clock.sentence(headline);
-  const lines = (problems: readonly Situation[]): Html[] => problems.map((each) => furtherProblemLine(view, each));
+  const lines = further.map((each) => furtherProblemLine(view, each));
   return html`<section class="card situation">
     ${heading({
       above: severityBadge(situation),
@@ -83,18 +90,7 @@ export function situationView(view: View, situation: Situation): Html {
       'further',
       further.length > 0 &&
         html`<ul class="rows" aria-label="Other problems">
-          ${lines(further.slice(0, maxVisibleFurtherProblems))}
-          ${
-            further.length > maxVisibleFurtherProblems &&
-            html`<li>
-              <details>
-                <summary>${numberText(further.length - maxVisibleFurtherProblems)} more</summary>
-                <ul class="rows">
-                  ${lines(further.slice(maxVisibleFurtherProblems))}
-                </ul>
-              </details>
-            </li>`
-          }
+          ${foldedRows(lines, maxVisibleFurtherProblems)}
         </ul>`,
     )}
   </section>`;
@@ -113,24 +109,27 @@ function furtherProblemLine(view: View, situation: Situation): Html {
 }
 
 /**
- * The conditions that select a problem's deliveries. Lost work of a channel is counted without the failures in its
- * lanes, which belong to customers.
+ * The conditions that select a problem's deliveries. What a channel sends without a lane is counted without the
+ * deliveries in its lanes, which belong to customers.
  */
-function problemConditions({ messages, harm, handler }: Situation): Situation['messages'] {
-  if (harm !== 'lost' || handler || messages?.channel === undefined) return messages;
+function problemConditions({ messages, kind, harm, handler, receiver, receivers }: Situation): Situation['messages'] {
+  const isLaneless = receiver ? receiver.lane === null : harm === 'lost' && kind !== 'obstacle';
+  if (!isLaneless || handler || (receivers?.count ?? 1) > 1 || messages?.channel === undefined) return messages;
   return { ...receiverConditions({ channel: messages.channel, lane: null }), ...messages };
 }
 
 /**
  * Whether a problem's conditions may select more deliveries than it counts. There is no condition for "stuck", "due,
- * also for a retry", "behind a retry" or "of these five handlers". Links and buttons then promise no number.
+ * also for a retry", "behind a retry" or "of these five handlers". Links then promise no number, and a bulk action
+ * shows its own count first.
  */
-function selectsMoreThanCounted({ messages, receiver, receivers, handler, kind }: Situation): boolean {
-  if (messages === null || messages.ids) return false;
+function selectsMoreThanCounted({ messages, receiver, receivers, handler, kind, stuck }: Situation): boolean {
+  if (messages === null || messages.ids || kind === 'recovered') return false;
   const isAboutOne = Boolean(receiver ?? handler);
+  if (kind === 'stuck' || kind === 'receiver_rejects' || (kind === 'failed' && stuck)) return true;
   if (messages.status !== 'pending') return !isAboutOne && receivers !== null;
   if (kind === 'answers_again' && String(messages.state) !== 'retrying') return true;
-  return !isAboutOne || kind === 'stuck' || kind === 'receiver_rejects';
+  return !isAboutOne;
 }
 
 /** The URL of the list with all deliveries that a problem counts. The problem must have `messages`. */
@@ -184,25 +183,24 @@ function situationButton(view: View, situation: Situation, action: SituationActi
         html`<button class="${key}">${kind === 'most_fail' ? 'Try one each' : 'Try one now'}</button>`,
       );
     case 'send_all':
-    case 'retry_all':
+    case 'retry_all': {
+      const isSend = action === 'send_all';
+      const operation = isSend ? 'send' : 'retry';
+      if (selectsMoreThanCounted(situation)) {
+        return (
+          view.canAct && goTo(confirmHref(operation, messages!), `${isSend ? sendAllLabel(channel) : 'Retry all'}…`)
+        );
+      }
       return menu(view, {
-        label:
-          action === 'send_all'
-            ? sendAllLabel(channel)
-            : `Retry ${selectsMoreThanCounted(situation) ? 'all' : deliveriesText(failed)}`,
+        label: isSend ? sendAllLabel(channel) : `Retry ${deliveriesText(failed)}`,
         isKey,
         action: askingAction('begin'),
-        fields: {
-          ...(messages && conditionsToQuery(messages)),
-          asOf: at,
-          kind: action === 'send_all' ? 'send' : 'retry',
-        },
-        explanation: selectsMoreThanCounted(situation)
-          ? `This may include more deliveries than are counted here. ${oneFirstSentence}`
-          : bulkExplanation(action === 'send_all' ? waiting : failed),
+        fields: { ...(messages && conditionsToQuery(messages)), asOf: at, kind: operation },
+        explanation: bulkExplanation(isSend ? waiting : failed),
         name: 'over',
         choices: spreadChoices,
       });
+    }
     case 'pause':
       return pauseMenu(view, target.channel!, target.lane ?? null, receiver?.name ?? channel!);
     case 'resume':
@@ -212,12 +210,14 @@ function situationButton(view: View, situation: Situation, action: SituationActi
 
 export const sendAllLabel = (channel: string | null): string => (hasHandlers(channel ?? '') ? 'Run all' : 'Send all');
 
-/** Explains that a bulk operation tries one delivery before it sends the rest. */
-const oneFirstSentence = 'One goes first; the others follow when it has succeeded.';
+/** Explains how a bulk operation tries each receiver or handler before it sends the rest. */
+export const probeExplanation =
+  'Deliveries first go one at a time, and stop if their receiver or handler keeps failing. ' +
+  'The rest follow once one has succeeded or was itself rejected, such as with 400.';
 
 /** The explanation in the menu of a bulk operation: how many deliveries it has, and that one is tried first. */
 export const bulkExplanation = (count: number): string =>
-  `${deliveriesText(count)}.${count > 1 ? ` ${oneFirstSentence}` : ''}`;
+  `${deliveriesText(count)}.${count > 1 ? ` ${probeExplanation}` : ''}`;
 
 export const pauseSentence = ({ actor, reason, since, until }: PauseView): Sentence => [
   'Paused since ',

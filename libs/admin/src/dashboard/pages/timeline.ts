@@ -44,7 +44,9 @@ const filteredText = 'Filtered: nothing was sent';
 function attemptEntry(delivery: DeliveryDetail, attempt: AttemptView): TimelineEntry {
   const { startedAt, endedAt, outcome, error, place, message } = attempt;
   const isHandler = hasHandlers(delivery.channel);
-  const durationMs = endedAt.getTime() - startedAt.getTime();
+  const spanMs = endedAt.getTime() - startedAt.getTime();
+  // The details show how long the handler itself ran, which is stored only for the last attempt.
+  const durationMs = (attempt.number === delivery.attempts ? delivery.durationMs : undefined) ?? spanMs;
   if (outcome === 'skipped' && error.startsWith(replacedByPrefix)) {
     return { at: startedAt, text: `Replaced by the delivery ${error.slice(replacedByPrefix.length)}` };
   }
@@ -55,12 +57,9 @@ function attemptEntry(delivery: DeliveryDetail, attempt: AttemptView): TimelineE
     return { at: startedAt, text: `The process died, or lost the database, while ${activity} it`, tone: 'bad' };
   }
   if (outcome === 'cancelled') {
-    const interrupted = isHandler ? 'running; it may have finished' : 'being sent; it may have arrived';
-    return {
-      at: startedAt,
-      text: `${wasSkipped(delivery) ? 'Skipped' : 'Cancelled'} while it was ${interrupted}`,
-      durationMs,
-    };
+    const [activity, result] = isHandler ? ['running', 'finished'] : ['being sent', 'arrived'];
+    const verb = wasSkipped(delivery) ? 'Skipped' : 'Cancelled';
+    return { at: startedAt, text: `${verb} after ${activity} for ${durationText(spanMs)}. It may have ${result}` };
   }
   const text = place === undefined ? failedAttemptText(error, isHandler) : `Threw ${errorName(attempt)} in ${place}`;
   return { at: startedAt, text, errorMessage: message, tone: outcome === 'failed' ? 'bad' : 'warn', durationMs };

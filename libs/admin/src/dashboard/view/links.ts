@@ -38,6 +38,13 @@ export const waitingConditions = { state: ['running', 'due', 'retrying'] } as co
 export const receiverConditions = ({ channel, lane }: Pick<Receiver, 'channel' | 'lane'>): DeliveryConditions =>
   lane === null && handlerChannels.includes(channel) ? { channel } : { channel, lane: lane ?? '' };
 
+/** Returns those of the conditions that say whose deliveries they select. A delivery never leaves such a selection. */
+export const receiverPart = ({ channel, lane, handler }: DeliveryConditions): DeliveryConditions => ({
+  ...(channel !== undefined && { channel }),
+  ...(lane !== undefined && { lane }),
+  ...(handler !== undefined && { handler }),
+});
+
 /** The URL of one delivery's page, relative to the root of the dashboard. */
 export const messageHref = (id: string): string => `messages/${encodeURIComponent(id)}`;
 

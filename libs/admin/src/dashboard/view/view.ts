@@ -1,6 +1,7 @@
 import { type Html, html, type HtmlValue } from '../../../../pages/src';
 import type { Clock, Sentence } from './clock';
 import type { handlersPath } from './links';
+import { numberText } from './text';
 
 /** The result of an action, shown once at the top of the next page. */
 export interface Notice {
@@ -16,8 +17,10 @@ export interface View {
   readonly here: string;
   /** The CSRF token of forms. */
   readonly token: string;
-  /** A random value for each page that is served, so that a form that is sent twice can be recognized. */
+  /** A UUID with the time at which the page is served. It reveals a form that is sent twice, or from an old tab. */
   readonly once?: string;
+  /** When the page of a submitted form was served, by this machine's clock. Scripts that post send no such time. */
+  readonly servedAtMs?: number | undefined;
   readonly clock: Clock;
   /** Whether the user may change anything. Otherwise pages have no forms. */
   readonly canAct: boolean;
@@ -118,6 +121,20 @@ export const link = (view: View, href: string, text: HtmlValue): Html =>
 /** Wraps a part of the page that the script replaces at each refresh. The part may be empty at first. */
 export const livePart = (name: string, content: HtmlValue): Html =>
   html`<div class="slot" data-live="${name}">${content}</div>`;
+
+/** Renders the items of a list of rows. Those beyond `maxVisible` open with a click. */
+export const foldedRows = (rows: readonly Html[], maxVisible: number): HtmlValue => [
+  ...rows.slice(0, maxVisible),
+  rows.length > maxVisible &&
+    html`<li>
+      <details>
+        <summary>${numberText(rows.length - maxVisible)} more</summary>
+        <ul class="rows">
+          ${rows.slice(maxVisible)}
+        </ul>
+      </details>
+    </li>`,
+];
 
 /** Renders the placeholder that says why a list is empty. */
 export const emptyState = (title: string, text: HtmlValue): Html =>

@@ -6,6 +6,7 @@ import { dayMs, minuteMs } from '../../../../utils/src';
 import { Cached } from '../../core/cached';
 import { ReceiverFinder } from '../../reading/describe/receiver-finder';
 import { optionalText, refuseUnknownKeys } from '../../core/conditions';
+import { countOutageFailuresSql } from '../../core/outage-failures';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
 import type { Receiver } from '../../core/receiver';
 import { type ChartScope, readBacklogHistory, readBucketsWithoutWorker } from './backlog-history';
@@ -79,6 +80,8 @@ export interface Outage extends Receiver {
 
 /** The possible lengths of a chart's bucket. Each is a whole number of minutes, the unit of the counts. */
 const bucketSizesMs = [1, 2, 5, 10, 20, 30, 60, 120, 180].map((minutes) => minutes * minuteMs);
+/** The maximum number of outages that one statement lists. */
+export const maxListedOutages = 50;
 /** The maximum number of buckets in a chart. */
 const maxBuckets = 72;
 /** How long a cached chart is returned without a refresh. */
@@ -128,13 +131,10 @@ WITH outage AS (
    WHERE ${isDown('r')}
 )
 SELECT o.channel, o.lane, o.since AS "from", o.until, o.error, f.failed
-  FROM outage o CROSS JOIN LATERAL (
-    SELECT count(*)::integer AS failed FROM ${schema}.deliveries d
-     WHERE d.status = 'failed' AND d.channel = o.channel AND d.lane = o.lane
-       AND d.settled_at >= o.since - interval '1 s' AND d.settled_at <= coalesce(o.until, 'infinity')) f
+  FROM outage o CROSS JOIN LATERAL (${countOutageFailuresSql(schema, 'o')}) f
  WHERE ($channel::text IS NULL OR o.channel = $channel) AND ($lane::text IS NULL OR o.lane = $lane)
  ORDER BY f.failed DESC, o.since DESC
- LIMIT 50`,
+ LIMIT ${maxListedOutages}`,
 );
 
 /** A row of `bucketsSql`: the attempts in one bucket, and their total duration in ms. */

@@ -2,19 +2,23 @@ import { Injectable } from '@nestjs/common';
 import { pendingOfReceiver } from '../../../../monitoring/src';
 import { isHandlerChannelSql, isWaiting, OwnDatabase, pendingIndexes, Queue } from '../../../../queue/src';
 import type { Cached } from '../../core/cached';
+import type { DeliveryConditions } from '../../core/conditions';
+import { countOutageFailuresSql, outageFailureConditions } from '../../core/outage-failures';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
 import { QueueState } from '../situation/queue-state';
-import type { Outage } from './chart';
+import { maxListedOutages, type Outage } from './chart';
 
 /** An outage that has ended, and the states of the deliveries that were recorded before its end. */
 export interface RecentOutage extends Outage {
   readonly until: Date;
-  /** Missing if there were too many deliveries to tell. */
-  readonly outcome?: { readonly isWaiting: boolean; readonly failed: number; readonly cancelled: number };
+  /** Selects the `failed` deliveries, which include those that were given up after the end. */
+  readonly failures: DeliveryConditions;
+  /** What became of the others. Missing if there were too many outages or deliveries to tell. */
+  readonly outcome?: { readonly isWaiting: boolean; readonly cancelled: number };
 }
 
-/** The number of outages that the overview lists. */
-export const maxRecentOutages = 3;
+/** The number of outages whose pending and cancelled deliveries are read. */
+const maxExaminedOutages = 3;
 /** The maximum number of deliveries that are read for an outage in each range of an index. */
 const maxExaminedDeliveries = 2_000;
 
@@ -29,32 +33,32 @@ const rangeSql = (schema: string, where: string): string => `
 const leftBehind = [
   ...pendingOfReceiver.map((where) => `${where} AND ${isWaiting}`),
   `${pendingIndexes.ordered.where} AND d.channel = r.channel AND ${isWaiting}`,
-  `d.status = 'failed' AND d.channel = r.channel AND d.lane = r.lane AND d.settled_at >= r.since - interval '1 s'`,
   `d.status <> 'pending' AND d.status = 'cancelled' AND d.channel = r.channel AND d.settled_at >= r.since`,
 ];
 
-/** Selects the outages that have ended in the last hour: those of the application's own work first, then the newest. */
+/** Selects the outages that have ended in the last hour: those of the application's own work first, then the longest. */
 const recentOutagesSql = (schema: string): string => `
 WITH recent AS MATERIALIZED (
   SELECT o.*, o.lane = '' OR ${isHandlerChannelSql('o.channel')} AS is_own_work,
          (SELECT r.tenant FROM ${schema}.delivery_receivers r WHERE r.channel = o.channel AND r.lane = o.lane) AS tenant
     FROM ${schema}.delivery_outages o
    WHERE o.until > now() - interval '1 hour'
-   ORDER BY is_own_work DESC, o.until DESC
-   LIMIT ${maxRecentOutages}
+   ORDER BY is_own_work DESC, o.until - o.since DESC
+   LIMIT ${maxListedOutages}
 )
-SELECT r.channel, nullif(r.lane, '') AS lane, r.since AS "from", r.until, r.error, left_behind.*
-  FROM recent r
+SELECT r.channel, nullif(r.lane, '') AS lane, r.since AS "from", r.until, r.error, f.failed, left_behind.*
+  FROM (SELECT *, row_number() OVER (ORDER BY is_own_work DESC, until - since DESC) AS nth FROM recent) r
+ CROSS JOIN LATERAL (${countOutageFailuresSql(schema, 'r', 'r.lane', 'created_at')}) f
  CROSS JOIN LATERAL (
-   SELECT bool_or(capped) OR r.tenant IS NULL AS "isIncomplete",
+   SELECT bool_or(capped) IS NOT FALSE OR r.tenant IS NULL AS "isIncomplete",
           bool_or(status = 'pending' AND count > 0) IS TRUE AS "isWaiting",
-          coalesce(sum(count) FILTER (WHERE status = 'failed'), 0)::integer AS failed,
           coalesce(sum(count) FILTER (WHERE status = 'cancelled'), 0)::integer AS cancelled
-     FROM (${leftBehind.map((where) => rangeSql(schema, where)).join(' UNION ALL ')}) part) left_behind
- ORDER BY r.is_own_work DESC, r.until DESC`;
+     FROM (${leftBehind.map((where) => rangeSql(schema, where)).join(' UNION ALL ')} OFFSET 0) part
+    WHERE r.nth <= ${maxExaminedOutages}) left_behind
+ ORDER BY r.nth`;
 
 /** A row of `recentOutagesSql`. */
-type OutageRow = Omit<RecentOutage, 'name' | 'outcome'> &
+type OutageRow = Omit<RecentOutage, 'name' | 'failures' | 'outcome'> &
   NonNullable<RecentOutage['outcome']> & { readonly isIncomplete: boolean };
 
 /** Reads the outages of the last hour for the overview. */
@@ -76,7 +80,8 @@ export class RecentOutages {
     const names = await this.names.of(rows);
     return rows.map(({ isIncomplete, isWaiting: waits, cancelled, ...outage }) => ({
       ...names.named(outage),
-      ...(!isIncomplete && { outcome: { isWaiting: waits, failed: outage.failed, cancelled } }),
+      failures: outageFailureConditions(outage, 'createdBefore'),
+      ...(!isIncomplete && { outcome: { isWaiting: waits, cancelled } }),
     }));
   }
 }

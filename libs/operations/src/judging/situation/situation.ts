@@ -179,7 +179,7 @@ export interface Situation {
    * the warnings about what is still going on.
    */
   readonly isOver?: boolean;
-  /** Whether there is no other problem, and no other receiver has begun to fail. */
+  /** Whether there is no other problem, and no other delivery is being retried. */
   readonly isOnly: boolean;
   /** The other problems, worst first. Empty for each of them. */
   readonly further: readonly Situation[];

@@ -4,7 +4,6 @@ import {
   ChannelRegistry,
   inOwnContext,
   InvalidRequestError,
-  onlyRow,
   OwnDatabase,
   Queue,
   pendingIndexes,
@@ -17,16 +16,21 @@ const maxComparedReceivers = 1_000;
 /** The maximum number of receivers that the error about an ambiguous name lists. */
 const maxReceiversInError = 10;
 
-/** Whether a lane has had an attempt, or has deliveries that wait. $1 channel, null for all · $2 lane */
-const isKnownLaneSql = (schema: string): string => {
-  const has = (table: string, where = 'true'): string =>
-    `EXISTS (SELECT FROM ${schema}.${table} d WHERE ${where} AND d.channel = $1 AND d.lane = $2)`;
-  const waiting = [pendingIndexes.inLane, pendingIndexes.parked, pendingIndexes.ordered].map(({ where }) =>
-    has('deliveries', where),
-  );
+/**
+ * Selects the channels in which a lane has had an attempt, or has deliveries that wait.
+ *
+ * $1 channel, null for all · $2 lane · $3 the channels whose deliveries are checked
+ */
+const channelsOfLaneSql = (schema: string): string => {
+  const has = (where: string): string =>
+    `EXISTS (SELECT FROM ${schema}.deliveries d WHERE ${where} AND d.channel = c.name AND d.lane = $2)`;
+  const waiting = [pendingIndexes.inLane, pendingIndexes.parked, pendingIndexes.ordered].map(({ where }) => where);
   return `
-SELECT EXISTS (SELECT FROM ${schema}.delivery_receivers r WHERE ($1::text IS NULL OR r.channel = $1) AND r.lane = $2)
-    OR ${[has('deliveries', `d.status = 'failed'`), ...waiting].join('\n    OR ')} AS known`;
+SELECT r.channel FROM ${schema}.delivery_receivers r WHERE ($1::text IS NULL OR r.channel = $1) AND r.lane = $2
+ UNION
+SELECT c.name FROM unnest($3::text[]) AS c (name)
+ WHERE ${[`d.status = 'failed'`, ...waiting].map(has).join('\n    OR ')}
+ ORDER BY 1`;
 };
 
 /** Selects the receivers with the most recent attempts. $1 channels */
@@ -40,6 +44,14 @@ export interface FoundReceiver {
   readonly receiver: Receiver;
   /** Whether the searched text equals the receiver's name or customer. */
   readonly isExact: boolean;
+}
+
+/** The receivers that a text can mean. */
+export interface LaneMeanings {
+  /** Those that have the text as their lane, one for each channel. */
+  readonly byId: readonly Receiver[];
+  /** Others that have it as their name or customer. */
+  readonly byName: readonly Receiver[];
 }
 
 /** A comparator that sorts the receivers that match a search exactly before the others. */
@@ -88,28 +100,28 @@ export class ReceiverFinder {
   }
 
   /**
-   * Resolves what an operator entered as a lane: the lane itself, its id in another spelling, or the name or customer
-   * of its receiver.
+   * Finds what an operator may mean by a lane: the lane itself, its id in another spelling, or the name or customer of
+   * its receiver. Within one channel, a lane comes before a name, so that every receiver can be selected.
+   */
+  async findMeanings(channel: string | undefined, input: string): Promise<LaneMeanings> {
+    const byId = await this.findById(channel, input);
+    if (channel !== undefined && byId.length > 0) return { byId, byName: [] };
+    for (const text of new Set([input, cleanPasted(input)])) {
+      const byName = (await this.byName(text, maxReceiversInError + 1, channel))
+        .filter(({ receiver, isExact }) => isExact && receiver.lane !== byId[0]?.lane)
+        .map(({ receiver }) => receiver);
+      if (byName.length > 0) return { byId, byName };
+    }
+    return { byId, byName: [] };
+  }
+
+  /**
+   * Returns the lane that an operator means, or undefined if no such receiver is known.
    *
-   * @returns undefined if no such receiver is known
-   * @throws InvalidRequestError if several receivers have this name
+   * @throws InvalidRequestError if the text can mean several receivers
    */
   async resolveLane(channel: string | undefined, input: string): Promise<string | undefined> {
-    for (const lane of new Set([input, parseUuid(input) ?? cleanPasted(input)])) {
-      const rows = await this.database.rows<{ known: boolean }>(isKnownLaneSql(this.queue.schema), [
-        channel ?? null,
-        lane,
-      ]);
-      if (onlyRow(rows).known) return lane;
-    }
-    for (const text of new Set([input, cleanPasted(input)])) {
-      const exact = (await this.byName(text, maxReceiversInError + 1, channel)).filter(({ isExact }) => isExact);
-      if (exact.length > 1) throw ambiguousNameError(text, exact);
-      if (exact[0]) return exact[0].receiver.lane!;
-    }
-    // The input may be the id of a receiver to which nothing has been sent yet.
-    const id = parseUuid(input);
-    return id && channel && (await this.readName(channel, id)) !== id ? id : undefined;
+    return (await this.resolve(channel, input))?.lane;
   }
 
   async readName(channel: string, lane: string): Promise<string> {
@@ -117,14 +129,40 @@ export class ReceiverFinder {
   }
 
   /**
-   * Returns a target or conditions with a receiver's name in `lane` replaced by its lane. An unknown name stays as it
-   * is.
+   * Returns a target or conditions with a receiver's name in `lane` replaced by its channel and lane. An unknown name
+   * stays as it is.
    *
    * @throws InvalidRequestError
    */
   async withResolvedLane<T extends { readonly channel?: string; readonly lane?: string }>(target: T): Promise<T> {
     const { channel, lane } = target;
-    return lane ? { ...target, lane: (await this.resolveLane(channel, lane)) ?? lane } : target;
+    return lane ? { ...target, ...(await this.resolve(channel, lane)) } : target;
+  }
+
+  /** Returns the conditions that select the one receiver, or the one lane of all channels, that a text means. */
+  private async resolve(
+    channel: string | undefined,
+    input: string,
+  ): Promise<{ readonly channel?: string; readonly lane: string } | undefined> {
+    const { byId, byName } = await this.findMeanings(channel, input);
+    const [named] = byName;
+    if (named && byId.length + byName.length > 1) throw ambiguousNameError(cleanPasted(input), [...byId, ...byName]);
+    if (named) return { channel: named.channel, lane: named.lane! };
+    if (byId[0]) return { lane: byId[0].lane! };
+    // The input may be the id of a receiver to which nothing has been sent yet.
+    const id = parseUuid(input);
+    return id && channel && (await this.readName(channel, id)) !== id ? { lane: id } : undefined;
+  }
+
+  /** Finds the receivers whose lane is this text, or its usual spelling. They are named by their lane. */
+  private async findById(channel: string | undefined, input: string): Promise<Receiver[]> {
+    const sql = channelsOfLaneSql(this.queue.schema);
+    const checked = channel === undefined ? this.channels.names() : [channel];
+    for (const lane of new Set([input, parseUuid(input) ?? cleanPasted(input)])) {
+      const rows = await this.database.rows<{ channel: string }>(sql, [channel ?? null, lane, checked]);
+      if (rows.length > 0) return rows.map((row) => ({ channel: row.channel, lane, name: lane }));
+    }
+    return [];
   }
 
   /** Runs a channel's own search for receivers, if it has one, and adds their names. */
@@ -155,8 +193,11 @@ export class ReceiverFinder {
   }
 }
 
-function ambiguousNameError(text: string, found: readonly FoundReceiver[]): InvalidRequestError {
-  const choices = found.slice(0, maxReceiversInError).map(({ receiver }) => `"${receiver.name}" (${receiver.lane})`);
+function ambiguousNameError(text: string, found: readonly Receiver[]): InvalidRequestError {
+  const spansChannels = new Set(found.map(({ channel }) => channel)).size > 1;
+  const choices = found
+    .slice(0, maxReceiversInError)
+    .map(({ name, lane, channel }) => `"${name}" (${lane})${spansChannels ? ` of ${channel}` : ''}`);
   const rest = found.length > maxReceiversInError ? ' and more' : '';
   return new InvalidRequestError('lane', `must name one receiver, but "${text}" can mean ${choices.join(', ')}${rest}`);
 }

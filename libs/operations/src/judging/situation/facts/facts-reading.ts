@@ -141,7 +141,7 @@ export class FactsReading {
       // No check can do without the counts. If they took too long, a rough count may still end in time.
       { read: (run) => this.countBacklogs(run, { isRough: true }) },
       ...this.checks(),
-      // The retries only change the words of a queue without problems, so a timeout is no omitted check.
+      // The retries change only words, and no severity, so a timeout is no omitted check.
       { read: (run) => this.readRetries(run), onError: rethrowUnlessTimeout },
     ];
     await readInSteps(database, parts, statementTimeoutMs, reducedTimeoutMs);
@@ -418,8 +418,11 @@ export class FactsReading {
   /** Reads what is being retried in the channels in which deliveries wait. */
   private async readRetries(run: SqlRunner): Promise<void> {
     const channels = channelNames(this.facts.channels.filter(({ waiting }) => waiting > 0));
-    if (channels.length === 0 || this.counterResults) return;
+    if (channels.length === 0) return;
+    this.facts.lacksRetries = true;
+    if (this.counterResults) return;
     this.facts.retries = await run(retriesSql(this.schema), [channels]);
+    this.facts.lacksRetries = false;
   }
 
   /** Returns how long before this reading a time was, or 0 if there is no time. */

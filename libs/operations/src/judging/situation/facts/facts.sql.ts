@@ -10,6 +10,7 @@ import {
   withWaiting,
 } from '../../../../../monitoring/src';
 import { inEachIndex, isOwnPause, mayReadProcesses, webhookErrors, webhooksChannel } from '../../../../../queue/src';
+import { countOutageFailuresSql, outageStartSql } from '../../../core/outage-failures';
 import { pausesSql } from '../../../reading/channels/pause-list';
 import { allChannelsSql, tenantOfLaneSql, waitingSql } from '../../../core/sql/pairs.sql';
 import { hasDueTicks } from '../../../reading/schedule/schedules.sql';
@@ -115,12 +116,6 @@ SELECT ${ended('succeeded')}
     OR EXISTS (SELECT FROM (${first}) d WHERE d.lease_expires_at > now()) AS sending`;
 }
 
-/**
- * The SQL interval by which an outage may have begun before its stored start. Workers report times as ages, which
- * arrive a little later than they were computed.
- */
-const reportDelayMargin = `interval '1 s'`;
-
 /** Selects the receivers that are down, or have begun to fail in a way that won't end by itself, the earliest first. */
 export const failingSql = (schema: string): string => `
 WITH failing AS MATERIALIZED (
@@ -152,7 +147,7 @@ SELECT ${isDownOrRelayIs(schema)} AS "isDown",
     WHERE d.status = 'failed'
       AND d.channel = r.channel
       AND d.lane = r.lane
-      AND d.settled_at >= r.failing_since - ${reportDelayMargin}) f
+      AND d.settled_at >= ${outageStartSql('r.failing_since')}) f
  ORDER BY r.failing_since`;
 
 /**
@@ -272,9 +267,17 @@ SELECT r.channel,
 /** The SQL window of the outages of the same channel that began before the outage `o`. */
 const earlierOutagesWindow = 'PARTITION BY o.channel ORDER BY o.since ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING';
 
+/** The SQL aggregates that merge outages into one. */
+const mergedOutageColumns = `min(since) AS since,
+         max(until) AS until,
+         array_agg(DISTINCT lane) AS lanes,
+         (array_agg(error ORDER BY until DESC))[1] AS error,
+         count(DISTINCT error) > 1 AS errors_differ`;
+
 /**
- * Selects the outages that ended in the last day. Overlapping outages of a channel are merged, because its receivers
- * were down together. `failed` counts what failed in that time and was not retried or cancelled since.
+ * Selects the outages that ended in the last day, with what failed in them and was not retried or cancelled since.
+ * Overlapping outages of a channel are merged, because its receivers were down together. No list selects several
+ * receivers, so they stay apart if other receivers of the channel had failures in that time too.
  */
 export const recoveredSql = (schema: string): string => `
 WITH outage AS (
@@ -287,29 +290,32 @@ WITH outage AS (
   SELECT *,
          count(*) FILTER (WHERE before IS NULL OR before < since) OVER (PARTITION BY channel ORDER BY since) AS nth
     FROM outage
-), together AS (
-  SELECT channel,
-         min(since) AS since,
-         max(until) AS until,
-         count(DISTINCT lane)::integer AS receivers,
-         CASE WHEN count(DISTINCT lane) = 1 THEN nullif(min(lane), '') END AS lane,
-         (array_agg(error ORDER BY until DESC))[1] AS error,
-         count(DISTINCT error) > 1 AS "errorsDiffer"
+), several AS MATERIALIZED (
+  SELECT channel, nth, ${mergedOutageColumns}
     FROM numbered
    GROUP BY channel, nth
+  HAVING min(lane) <> max(lane)
+), together AS MATERIALIZED (
+  SELECT o.*, f.failed
+    FROM several o
+   CROSS JOIN LATERAL (${countOutageFailuresSql(schema, 'o', null)}) f
+   WHERE f.failed = (SELECT sum(own.failed)
+                       FROM unnest(o.lanes) AS member (lane)
+                      CROSS JOIN LATERAL (${countOutageFailuresSql(schema, 'o', 'member.lane')}) own)
+), alone AS (
+  SELECT o.*, f.failed
+    FROM (SELECT channel, nth, ${mergedOutageColumns}
+            FROM numbered
+           WHERE (channel, nth) NOT IN (SELECT channel, nth FROM together)
+           GROUP BY channel, nth, lane) o
+   CROSS JOIN LATERAL (${countOutageFailuresSql(schema, 'o', 'o.lanes[1]')}) f
 )
-SELECT t.*, f.failed
-  FROM together t
- CROSS JOIN LATERAL (
-   SELECT count(*)::integer AS failed
-     FROM ${schema}.deliveries d
-    WHERE d.channel = t.channel
-      AND d.status = 'failed'
-      AND d.settled_at >= t.since - ${reportDelayMargin}
-      AND d.settled_at <= t.until
-      AND (t.receivers > 1 OR d.lane = coalesce(t.lane, ''))) f
- WHERE f.failed > 0
- ORDER BY f.failed DESC
+SELECT channel, since, until, error, errors_differ AS "errorsDiffer", failed,
+       cardinality(lanes) AS receivers,
+       CASE WHEN cardinality(lanes) = 1 THEN nullif(lanes[1], '') END AS lane
+  FROM (TABLE together UNION ALL TABLE alone) o
+ WHERE failed > 0
+ ORDER BY failed DESC
  LIMIT 20`;
 
 /** Selects the counts of each minute of the last hour, by channel. $1 channels */

@@ -325,6 +325,8 @@ export interface Facts {
   readonly newlyFailing: readonly { readonly channel: string; readonly lane: string | null }[];
   /** The waiting deliveries of each channel whose last attempt has failed. */
   readonly retries: readonly RetryFacts[];
+  /** Set if deliveries wait, but `retries` was not read. */
+  readonly lacksRetries?: boolean;
   readonly recovered: readonly RecoveredFacts[];
   readonly stuck: readonly StuckFacts[];
   readonly mismatches: readonly Mismatch[];

@@ -1,11 +1,12 @@
 import { isRelayError } from '../../../../../monitoring/src';
 import { dayMs } from '../../../../../utils/src';
+import { outageEnd, outageStart } from '../../../core/outage-failures';
 import type { ChannelFacts, Facts, RecoveredFacts } from '../facts/facts';
 import { sumBy } from '../lists';
 import type { ReceiverKey } from '../../../core/receiver';
 import { minBacklog } from '../thresholds';
 import { decryptionErrors, failingFindings, refusingFindings } from './failing-receivers';
-import { ageMs, type Finding, isSameReceiver, justBefore } from './finding';
+import { ageMs, type Finding, isSameReceiver } from './finding';
 import { isDeliberatePause } from './pauses';
 import type { PlannedWait } from './planned-waits';
 import { stuckFindings, withoutOutages } from './stuck';
@@ -84,9 +85,6 @@ const excluding = <T extends ReceiverKey>(list: readonly T[], ...explained: (rea
 /** Whether a finding says that a whole channel is behind, and not one of its receivers. */
 const isChannelBacklog = ({ kind, receiver }: Finding): boolean => kind === 'behind' && !receiver;
 
-/** Adds a millisecond to a time from the database, because a `Date` has lost its microseconds. */
-const justAfter = (time: Date): Date => new Date(time.getTime() + 1);
-
 /** Reports the messages that failed during an outage that has ended. */
 function recoveredFinding(facts: RecoveredFacts): Finding {
   const { channel, lane, receivers, since, until, error, errorsDiffer, failed } = facts;
@@ -104,8 +102,8 @@ function recoveredFinding(facts: RecoveredFacts): Finding {
     messages: {
       channel,
       status: 'failed',
-      from: justBefore(since),
-      until: justAfter(until),
+      from: outageStart(since),
+      until: outageEnd(until),
       ...(lane === null ? {} : { lane }),
     },
     actions: ['retry_all', 'see'],

@@ -1,18 +1,11 @@
 import { dayMs, hourMs } from '../../../../../utils/src';
+import { outageStart } from '../../../core/outage-failures';
 import type { ChannelFacts, FailingFacts, StuckFacts } from '../facts/facts';
 import { earliest, groupBy, isNonEmpty, type NonEmpty, sumBy } from '../lists';
 import type { Situation } from '../situation';
 import { largeBacklog, manyReceivers } from '../thresholds';
 import { webhookErrors } from '../../../../../queue/src';
-import {
-  ageMs,
-  type Finding,
-  isApplicationWork,
-  isSameReceiver,
-  justBefore,
-  receiverConditions,
-  receiverFields,
-} from './finding';
+import { ageMs, type Finding, isApplicationWork, isSameReceiver, receiverConditions, receiverFields } from './finding';
 import { asOneReceiver, groupByRelay, relayFields } from '../../../built-in-channels/judging/relay-outages';
 import { stuckCounts } from './stuck';
 
@@ -180,7 +173,7 @@ function failingFinding(receiver: FailingFacts, maxAge: number | undefined, now:
       ...common,
       kind: refuses ? 'receiver_refuses' : 'receiver_fails',
       severity: 'warning',
-      messages: { ...receiverConditions(receiver), status: 'failed', from: justBefore(since) },
+      messages: { ...receiverConditions(receiver), status: 'failed', from: outageStart(since) },
       actions: ['see', 'retry_all'],
     };
   }

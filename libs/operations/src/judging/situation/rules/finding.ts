@@ -1,5 +1,4 @@
 import { everyChannel, hasHandlers, isHold } from '../../../../../queue/src';
-import { secondMs } from '../../../../../utils/src';
 import type { Facts } from '../facts/facts';
 import type { Situation } from '../situation';
 import type { ReceiverKey } from '../../../core/receiver';
@@ -21,9 +20,6 @@ export const checksOmitted = 'checks_omitted';
 
 /** Returns how long ago a time was, or 0 if there is no time. */
 export const ageMs = (time: Date | null, now: Date): number => now.getTime() - (time ?? now).getTime();
-
-/** Moves the start of an outage back by a second, because the first failure is written before it is reported. */
-export const justBefore = (time: Date): Date => new Date(time.getTime() - secondMs);
 
 export const isSameReceiver = (a: ReceiverKey, b: ReceiverKey): boolean => a.channel === b.channel && a.lane === b.lane;
 

@@ -1,6 +1,6 @@
-import { everyChannel, isIncoming } from '../../../../../queue/src';
-import type { Facts } from '../facts/facts';
-import { isNonEmpty } from '../lists';
+import { everyChannel, isIncoming, preparedOf } from '../../../../../queue/src';
+import type { Facts, RetryFacts } from '../facts/facts';
+import { isNonEmpty, sumBy } from '../lists';
 import { withRefusedAddressesLast } from '../../../built-in-channels/judging/refused-addresses';
 import { allClearFinding } from './all-clear';
 import { channelFindings } from './channel';
@@ -27,7 +27,7 @@ export function judge(facts: Facts): Judgement {
   const [worst = allClearFinding(facts), ...others] = findings;
   const { receiver } = worst;
   const isAnotherFailing = facts.newlyFailing.some((other) => !receiver || !isSameReceiver(receiver, other));
-  const isOnly = findings.length === 0 || (others.length === 0 && !isAnotherFailing);
+  const isOnly = findings.length === 0 || (others.length === 0 && !isAnotherFailing && coversRetries(worst, facts));
   const toJudgement = (finding: Finding, further: readonly Judgement[]): Judgement => ({
     ...situationDefaults,
     ...finding,
@@ -39,6 +39,13 @@ export function judge(facts: Facts): Judgement {
   });
   const further = others.map((finding) => toJudgement(finding, []));
   return toJudgement(worst, further);
+}
+
+/** Whether a finding is known to count all deliveries that are being retried. */
+function coversRetries({ channel, receiver, waiting = 0 }: Finding, { retries, lacksRetries }: Facts): boolean {
+  const isOfFinding = (each: RetryFacts): boolean =>
+    preparedOf(each.channel) === channel && (!receiver?.lane || each.lane === receiver.lane);
+  return !lacksRetries && retries.every(isOfFinding) && sumBy(retries, ({ count }) => count) <= waiting;
 }
 
 /** The values of the fields of a situation that its finding doesn't set. */
