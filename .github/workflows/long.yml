@@ -42,7 +42,7 @@ jobs:
           fetch-depth: 0
       # In a container the checkout belongs to another user, and git would refuse to read it.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/install postfix
+      - run: .ci/install postfix redis-server
       - run: npm ci
       - run: npm run build
       - run: TEST_PRISMA_DOWNLOAD=1 npm run test:long -- ${{ matrix.group }}

@@ -19,6 +19,7 @@ export const rabbitMqProgram = findProgram(
   'rabbitmq-server',
 );
 export const natsProgram = findProgram('nats-server');
+export const redisProgram = findProgram('redis-server');
 
 /** A broker on 127.0.0.1, with its data in a temporary folder. */
 export interface Server {
@@ -104,6 +105,24 @@ export async function startNats({ jetStream = true, storage = 0 } = {}): Promise
   const file = join(folder, 'nats.conf');
   writeFileSync(file, JSON.stringify(settings, null, 2));
   return serve('nats', port, folder, new Program([natsProgram!, '-c', file], /Server is ready/));
+}
+
+/** Starts a Redis without a password, so use its `port` and not its `url`. It stores nothing. */
+export async function startRedis(): Promise<Server> {
+  const folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-redis-'));
+  const port = await freePort();
+  const command = [
+    redisProgram!,
+    '--bind',
+    '127.0.0.1',
+    '--port',
+    String(port),
+    '--dir',
+    folder,
+    '--save',
+    '',
+  ] as const;
+  return serve('redis', port, folder, new Program(command, /Ready to accept connections/));
 }
 
 export interface RabbitMqServer extends Server {
