@@ -15,6 +15,7 @@ import { Letters } from '../../support/channels/letters';
 
 const plain = deliveryEvent<{ id: string }>('plain');
 const named = deliveryEvent<{ id: string }>('named', { subject: ({ id }) => id });
+const [untilDeleted, untilEnded] = [deliveryEvent('until_deleted'), deliveryEvent('until_ended')];
 
 const { database, keep } = useApp({ database: 'shared' });
 let app: WebhooksApp;
@@ -22,7 +23,12 @@ let proxy: RoundTrips;
 
 beforeAll(async () => {
   proxy = keep(await countRoundTrips(database.url));
-  const handlers = [handlerOf([plain, named], { name: 'first' }), handlerOf(named, { name: 'second' })];
+  const handlers = [
+    handlerOf([plain, named], { name: 'first' }),
+    handlerOf(named, { name: 'second' }),
+    handlerOf(untilDeleted, { name: 'until-deleted', dedupeKey: () => 'key' }),
+    handlerOf(untilEnded, { name: 'until-ended', dedupeKey: () => 'key', dedupeUntil: 'ended' }),
+  ];
   const webhooks = { keyring: newKeyring(), eventTypes: oneEventType };
   app = keep(await startWebhooksApp(database.url, webhooks, { run: [] }, [Letters, ...handlers]));
 });
@@ -78,6 +84,20 @@ it('record takes two if the transaction has not written yet, and writes nothing 
     await expect(app.recorder.record(client, plain({ id: 'b' }))).rejects.toThrow(TransactionRequiredError);
     expect(await stored()).toBe(1);
   }));
+
+it.each([
+  { dedupeUntil: 'deleted', event: untilDeleted, expected: { newKey: 3, pendingKey: 5, endedKey: 5 } },
+  { dedupeUntil: 'ended', event: untilEnded, expected: { newKey: 3, pendingKey: 5, endedKey: 5 } },
+])('record with a dedupeKey until $dedupeUntil takes $expected', ({ event, expected }) =>
+  withPg(async (client) => {
+    const countRecord = async () => (await proxy.of(() => app.recorder.record(client, event()))).count;
+    await client.query(`BEGIN; ${write}`);
+    const newKey = await countRecord();
+    const pendingKey = await countRecord();
+    await client.query(`UPDATE deliveries.deliveries SET status = 'succeeded', settled_at = now()`);
+    expect({ newKey, pendingKey, endedKey: await countRecord() }).toEqual(expected);
+  }),
+);
 
 it('record calls each channel once, and an invalid draft leaves the transaction usable', () =>
   withPg(async (client) => {

@@ -89,6 +89,7 @@ function handlers(app: () => INestApplication): Type[] {
     } as never),
     handlerOf(imported, { name: 'keys', orderingKey: byId }),
     handlerOf(imported, { name: 'latest-keys', latestOnly: byId, recipient, delay: '1h' }),
+    handlerOf(paid, { name: 'until-ended', dedupeKey: byPerson, dedupeUntil: 'ended' }),
     handlerOf(broke, { name: 'broken' }, failUnlessRetried),
     handlerOf(broke, { name: 'broken-keys', orderingKey: byId }, failUnlessRetried),
     handlerOf(idled, { name: 'paused' }),

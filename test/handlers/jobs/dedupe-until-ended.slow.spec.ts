@@ -1,8 +1,12 @@
+import { randomBytes } from 'node:crypto';
 import { deliveryEvent, DeliveryStateError, failed } from 'nest-deliveries';
+import { EmailHandler } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import type { QueryRunner } from 'typeorm';
 import { OperationRunner } from '../../../libs/operations/src/changing/background/operation-runner';
 import { type DeliveriesApp, transact } from '../../support/deliveries-app';
+import { queueImports } from '../../support/channels/email-queue';
+import { grantsOf } from '../../support/documented-grants';
 import { record, useApp } from '../../support/fixture';
 import { handlerOf } from '../../support/handlers/handlers';
 import { gate, until } from '../../support/until';
@@ -268,6 +272,27 @@ describe('with workers that only commits wake', () => {
     finish.open();
     expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
   });
+});
+
+it('lets a role that only records lock and free the key of an email handler', async () => {
+  class Reports {
+    @EmailHandler(wanted, { name: 'report', ...untilEnded })
+    letter() {
+      return { to: 'ada@example.com', text: 'Your report.' };
+    }
+  }
+  const role = `web_${randomBytes(4).toString('hex')}`;
+  await database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'test'`);
+  fixture.onCleanup(() => database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
+  const blocks = ['rights-of-recording', 'rights-of-comparing'] as const;
+  await database.query(blocks.flatMap((block) => grantsOf(block, 'web', role)).join(';'));
+  const url = Object.assign(new URL(database.url), { username: role, password: 'test' }).href;
+  const web = await fixture.startAt(url, [Reports], { workers: 0, migrate: false, imports: queueImports() });
+  const emit = async () => (await web.recorder.emit(wanted({ key: 'a', n: 1 }))).deliveries[0]!.state;
+
+  expect([await emit(), await emit()]).toEqual(['inserted', 'duplicate']);
+  await database.query(`UPDATE deliveries.deliveries SET status = 'succeeded', settled_at = now()`);
+  expect(await emit()).toBe('inserted');
 });
 
 it.each<[object, string]>([

@@ -1,4 +1,4 @@
-import { DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
+import { DeliveryOperations, DeliveryRecorder, failed } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { printStory } from '../../../libs/commands/src/commands/story.command';
 import { startDashboardApp } from '../../support/operators/dashboard-app';
@@ -39,6 +39,27 @@ it('says when a reminder runs and what replaced it, and counts neither as waitin
     expect(await operations.failures()).toEqual([]);
     await app.nest.get(DeliveriesTester).drain({ until: '2h' });
   }
+});
+
+it("says what dedupeUntil: 'ended' does, and offers no retry once a newer delivery has the key", async () => {
+  const options = { name: 'snapshot', dedupeKey: latestOnly, dedupeUntil: 'ended' } as const;
+  const providers = [handlerOf(edited, options, () => failed('no_prices'))];
+  const app = fixture.keep(
+    await startDashboardApp(fixture.database.url, { providers, deliveries: { imports: [DeliveriesTestingModule] } }),
+  );
+  const page = async (path: string) => (await fetch(app.url + path, { headers: { cookie: 'operator=grace' } })).text();
+  const emit = async () => (await app.nest.get(DeliveryRecorder).emit(edit(1))).deliveries[0]!.id;
+  const older = await emit();
+  expect(await page('handler?name=snapshot')).toContain('Repeats are ignored until the delivery has ended');
+  expect(await page(`messages/${older}`)).toContain('while a transaction that has repeated its dedupeKey is open');
+  await app.nest.get(DeliveriesTester).drain();
+  expect(await page(`messages/${older}`)).toContain('Retry now');
+
+  const newer = await emit();
+  const shown = await page(`messages/${older}`);
+  expect(shown).toContain('A newer delivery has taken its dedupeKey');
+  expect(shown).toContain(`${newer}">See the newer one`);
+  expect(shown).not.toMatch(/Retry now|Run before/);
 });
 
 it('finds a tenant and a subject that JavaScript gives as numbers', async () => {
