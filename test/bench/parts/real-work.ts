@@ -54,27 +54,32 @@ function realWorkPart(name: string, about: string, work: Work, ratiosOf: (ratio:
 }
 
 export const realWorkParts: readonly Part[] = [
-  realWorkPart('emails', `Queued emails to a relay that takes ${relayMs} ms`, 'emails', (ratio) => ({
+  realWorkPart('emails', `Queued emails to a relay that takes ${relayMs} ms on average`, 'emails', (ratio) => ({
     email_call: ratio(realAtRate('emails'), 'call', untuned, 'ours'),
     email_delay: ratio(realAtRate('emails'), 'p50', untuned, 'ours'),
     email_backlog: ratio(realBacklog('emails'), 'rate', 'ours', untuned),
     email_backlog_cpu: ratio(realBacklog('emails'), total, untuned, 'ours'),
   })),
-  realWorkPart('jobs', `Jobs of ${jobMs} ms`, 'jobs', (ratio) => ({
+  realWorkPart('jobs', `Jobs of ${jobMs} ms on average`, 'jobs', (ratio) => ({
     job_delay: ratio(realAtRate('jobs'), 'p50', untuned, 'ours'),
     job_backlog: ratio(realBacklog('jobs'), 'rate', 'ours', untuned),
   })),
   realWorkPart(
     'default-jobs',
-    `Jobs of ${jobMs} ms, of which our default settings run 18 at once`,
+    `Jobs of ${jobMs} ms on average, of which our default settings run 18 at once`,
     defaultJobs,
     (ratio) => ({
       default_job_backlog: ratio(realBacklog(defaultJobs), 'rate', 'ours', untuned),
     }),
   ),
-  realWorkPart('ordered-jobs', `Jobs of ${jobMs} ms with ${orderingKeys} ordering keys`, 'ordered jobs', (ratio) => ({
-    ordered_job_call: ratio(realAtRate('ordered jobs'), 'call', untuned, 'ours'),
-    ordered_job_delay: ratio(realAtRate('ordered jobs'), 'p50', untuned, 'ours'),
-    ordered_job_backlog: ratio(realBacklog('ordered jobs'), 'rate', 'ours', untuned),
-  })),
+  realWorkPart(
+    'ordered-jobs',
+    `Jobs of ${jobMs} ms on average with ${orderingKeys} ordering keys`,
+    'ordered jobs',
+    (ratio) => ({
+      ordered_job_call: ratio(realAtRate('ordered jobs'), 'call', untuned, 'ours'),
+      ordered_job_delay: ratio(realAtRate('ordered jobs'), 'p50', untuned, 'ours'),
+      ordered_job_backlog: ratio(realBacklog('ordered jobs'), 'rate', 'ours', untuned),
+    }),
+  ),
 ];

@@ -1,11 +1,12 @@
 import type { AddressInfo } from 'node:net';
 import { SMTPServer } from 'smtp-server';
 import { monotonic } from '../contender';
+import { workMs } from '../work-time';
 import { emailBytes, orderOf } from './receipt';
 
 // The relay runs in its own process, so that its CPU time doesn't count as the sender's: node relay-process.js <ms>
 
-const answerDelayMs = Number(process.argv[2]);
+const meanDelayMs = Number(process.argv[2]);
 const arrivals: [n: number, at: number][] = [];
 
 const relay = new SMTPServer({
@@ -16,8 +17,9 @@ const relay = new SMTPServer({
   onData(email, { envelope }, done) {
     email.resume().on('end', () => {
       if (email.byteLength < emailBytes) throw new Error(`An email has only ${email.byteLength} bytes.`);
-      arrivals.push([orderOf(envelope.rcptTo[0]!.address), monotonic()]);
-      setTimeout(done, answerDelayMs);
+      const order = orderOf(envelope.rcptTo[0]!.address);
+      arrivals.push([order, monotonic()]);
+      setTimeout(done, workMs(meanDelayMs, order));
     });
   },
 });

@@ -12,9 +12,9 @@ export interface Relay extends Worker {
   takeArrivals(): Promise<Handled>;
 }
 
-/** @param answerDelayMs how long the relay takes to accept an email */
-export async function startRelay(answerDelayMs: number, maxConnections: number): Promise<Relay> {
-  const child = fork(join(__dirname, 'relay-process.js'), [String(answerDelayMs)], { execArgv: [] });
+/** @param meanDelayMs how long the relay takes to accept an email, on average */
+export async function startRelay(meanDelayMs: number, maxConnections: number): Promise<Relay> {
+  const child = fork(join(__dirname, 'relay-process.js'), [String(meanDelayMs)], { execArgv: [] });
   const [port] = (await once(child, 'message')) as [number];
   // By default, nodemailer reconnects after 100 emails, which would fall into some rounds and not into others.
   const transporter = createTransport({ host: '127.0.0.1', port, pool: true, maxConnections, maxMessages: Infinity });

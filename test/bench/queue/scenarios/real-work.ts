@@ -8,6 +8,7 @@ import { orderOf, type Receipt, receiptOf } from '../emails/receipt';
 import { startRelay } from '../emails/relay';
 import { countStatements } from '../statements';
 import { waitForTurn } from '../turn';
+import { workMs } from '../work-time';
 import { analyze, tail, type Turn } from './orders';
 import type { Setting } from './scenario';
 
@@ -25,7 +26,9 @@ export interface RealTurn extends Turn {
   readonly isBacklog?: boolean;
 }
 
+/** The mean time of a job. */
 export const jobMs = 50;
+/** The mean time that the relay takes to accept an email. */
 export const relayMs = 100;
 export const orderingKeys = 100;
 
@@ -49,7 +52,8 @@ export async function realWork(
     const sendMail = relay.transporter.sendMail.bind(relay.transporter);
     Reflect.set(relay.transporter, 'sendMail', (mail: Receipt) => times.run(orderOf(mail.to), () => sendMail(mail)));
   }
-  const runJob = ({ seq }: { seq: number }): Promise<void> => times.run(seq, () => sleep(jobMs), keyOf?.(seq));
+  const runJob = ({ seq }: { seq: number }): Promise<void> =>
+    times.run(seq, () => sleep(workMs(jobMs, seq)), keyOf?.(seq));
   const client = await openClient('TypeORM', url, clients);
   const statements = await countStatements({ withOrders: true });
   const queue = await contender.realWork!(url, {
