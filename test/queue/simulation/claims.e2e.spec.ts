@@ -30,6 +30,16 @@ describe('a backlog', () => {
     const counts = await claimsOf(settings, { takesMs: 1, bursts });
     expect(counts.claims).toBeLessThanOrEqual(120);
   });
+
+  it('of jobs that take 25 to 75 ms leaves a slot idle for less than 10 ms between its jobs', async () => {
+    const lanes = [{ name: 'crm', takesMs: 50, varies: true, bursts: [{ atMs: 0, count: 400 }] }];
+    // With this latency, a claim takes about 4 ms.
+    const { starts } = await play({ ...settings, latencyMs: 0.7, lanes });
+
+    const [from, to] = [100, 400 - 1];
+    const cycleMs = (18 * (starts[to]!.atMs - starts[from]!.atMs)) / (to - from);
+    expect(cycleMs - 50).toBeLessThan(10);
+  });
 });
 
 describe.each([14, ...longOnly(8, 10)])('with %i runs of a handler in flight', (inFlight) => {

@@ -9,17 +9,13 @@ import type { ClaimBackoff } from './claim-backoff';
 import { InFlightCount } from '../attempt/in-flight-count';
 import type { LaneScheduler } from './lane-scheduler';
 import { minCrashesToSendAlone, type SoloGate } from '../limits/solo-gate';
+import { SlotGathering, slotGatherTimeoutMs } from './slot-gathering';
 
 /**
  * The longest backoff after a failed claim, and so the longest time until a worker notices that PostgreSQL is available
  * again. It also limits the delay of a postponed scan.
  */
 const maxBackoffMs = 3_000;
-/**
- * How long a busy worker waits for more slots to free up before it claims. A claim and the lookups of its sends cost
- * about the same for 5 deliveries as for 50.
- */
-const slotGatherTimeoutMs = 10;
 /** Resolves in the next turn of the event loop. */
 const nextEventLoopTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
@@ -47,6 +43,7 @@ export class ChannelWorker {
   private claiming: Promise<void> | undefined;
   /** `performance.now()` at the start of the current claim. */
   private claimStartedAt: number | undefined;
+  private readonly gathering = new SlotGathering();
   /** Ends the wait of {@link gatherSlots}, as soon as half of the slots are free. */
   private onHalfFree: (() => void) | undefined;
   /** The current backoff after failed claims, or 0 after a successful one. */
@@ -224,9 +221,12 @@ export class ChannelWorker {
     if (this.stopping) clearTimeout(this.retryTimer);
   }
 
-  /** Waits briefly until half of the slots are free, to fill them with one claim instead of one claim each. */
+  /**
+   * Waits briefly until half of the slots are free, to fill them with one claim instead of one claim each. Without a
+   * scan, no backlog needs the free slots, so the wait costs no throughput.
+   */
   private async gatherSlots(): Promise<void> {
-    if (this.isBusy) {
+    if (this.isBusy && (!this.schedule.hasScans || this.gathering.pays(this.slots.size + this.reservedSlots))) {
       const halfFree = new Promise<void>((resolve) => (this.onHalfFree = resolve));
       await withTimeout(slotGatherTimeoutMs, halfFree);
     }
@@ -351,6 +351,7 @@ export class ChannelWorker {
   private async deliver(claim: Claim, isAlone = false): Promise<void> {
     const { sendTimeout } = withLaneSettings(this.channel, claim);
     const holder = isAlone ? undefined : this.gate.enter(sendTimeout);
+    const startedAt = performance.now();
     this.slots.begin();
     const gotPermit = (restMs = 0): void => {
       for (const path of this.lanes.gotPermit(claim, restMs)) this.schedule.request(path);
@@ -372,6 +373,7 @@ export class ChannelWorker {
       });
     } finally {
       this.slots.end();
+      this.gathering.recordSend(performance.now() - startedAt);
       this.leaveLane(claim);
       if (!this.isBusy) this.onHalfFree?.();
       this.refill();
