@@ -1,4 +1,5 @@
 // What follows the end of an outage. `outages.long.spec.ts` plays longer and larger ones beside a release.
+import { longOnly } from '../../support/long-run';
 import {
   accepted,
   callsAfterSuccess,
@@ -9,6 +10,8 @@ import {
   outageOf,
 } from './outages/plans';
 import { earlyAttempts, useOutages } from './outages/judge';
+import { manyReceivers, recoveriesMs, statementsPerRetry } from './outages/many-receivers';
+import { groupOf } from './outages/plan';
 import { badPayloads, brokenBesideFlaky, brokenTenant, waitingJobs } from './outages/programs';
 import { maintenance, recoveries, recoveryMs } from './outages/recoveries';
 
@@ -79,6 +82,24 @@ it.each([...inCi, ['a maintenance page', maintenance] as const])(
     expect(report.logs).toEqual([]);
   },
 );
+
+it('the ordered retries of each of 20 tenants follow its first success, beside a tenant that stays broken', async () => {
+  const plan = manyReceivers({ count: 20, kind: 'jobs', hasKeys: true, isPartial: true, hasBrokenGroup: true });
+  const report = await play(plan);
+
+  const [broken, ...others] = recoveriesMs(report, plan);
+  expect(broken).toBe(Infinity);
+  expect(Math.max(...others)).toBeLessThan(30_000);
+  expect(earlyAttempts(report, plan).filter((count, id) => count > 0 && groupOf(id, plan) === 0)).toEqual([]);
+});
+
+it.each([15, ...longOnly(200)])('%d lanes that come back together take at most 2 statements a retry', async (count) => {
+  const plan = manyReceivers({ count, kind: 'lane', hasKeys: false, returnsTogether: true });
+  const report = await play(plan);
+
+  expect(Math.max(...recoveriesMs(report, plan))).toBeLessThan(30_000);
+  expect(statementsPerRetry(report, plan)).toBeLessThanOrEqual(2);
+});
 
 it('no retry comes sooner than its Retry-After', async () => {
   const { calls } = await play({ ...outageOf(2 * minute, 20), retryAfterSeconds: 8, skipsUntilMs: 110_000 });

@@ -14,7 +14,7 @@ import {
   succeeded,
 } from 'nest-deliveries';
 import { EmailHandler, EmailModule, nodemailerTransport } from 'nest-deliveries/email';
-import type { OutagePlan } from './plan';
+import { groupOf, type OutagePlan } from './plan';
 
 const events = ['a', 'b', 'c'].map((name) => deliveryEvent<number>(name));
 const halfOf = (id: number): string => (id % 2 === 0 ? 'even' : 'odd');
@@ -28,12 +28,18 @@ export interface OutageApplication {
 }
 
 function providersOf(plan: OutagePlan, call: CallReceiver): Type[] {
-  const { kind = 'jobs', options, hasTenants, retryAfterSeconds, waiting } = plan;
+  const { kind = 'jobs', options, hasTenants, groups, hasKeys, retryAfterSeconds, waiting } = plan;
   const outcomeOf = (status: number | undefined) =>
     status === undefined ? succeeded() : retry(status, { retryAfter: retryAfterSeconds?.toString() });
 
   class Jobs {
-    @DeliveryHandler(events[0]!, { name: 'jobs', ...(hasTenants && { tenant: halfOf }), ...options })
+    @DeliveryHandler(events[0]!, {
+      name: 'jobs',
+      ...(hasTenants && { tenant: halfOf }),
+      ...(groups && { tenant: (id: number) => `tenant-${groupOf(id, plan)}` }),
+      ...(hasKeys && { orderingKey: String }),
+      ...options,
+    })
     async run(id: number, { attempt }: { attempt: number }) {
       const status = await call(id);
       return status !== undefined && attempt >= (waiting?.lastAttempt ?? Infinity)
@@ -118,7 +124,8 @@ export async function startApplication(
     const drafts = ids.map((id) => ({
       destination: halfOf(id),
       payload: id,
-      ...(kind === 'lane' && { lane: 'acme' }),
+      ...(kind === 'lane' && { lane: plan.groups ? `lane-${groupOf(id, plan)}` : 'acme' }),
+      ...(plan.hasKeys && { orderingKey: String(id) }),
     }));
     return recorder.transaction((tx) => recorder.enqueue(tx, providers[0]!, drafts));
   }

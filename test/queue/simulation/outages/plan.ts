@@ -33,6 +33,10 @@ export interface OutagePlan {
   readonly kind?: 'jobs' | 'emails' | 'channel' | 'lane';
   /** Gives the even and the odd jobs different tenants. */
   readonly hasTenants?: boolean;
+  /** Spreads the messages over this many tenants of the handler, or lanes of the channel, by {@link groupOf}. */
+  readonly groups?: number;
+  /** Gives each message its own ordering key. */
+  readonly hasKeys?: boolean;
   /** Messages that are recorded together. All messages are numbered from 0, in the order of this list. */
   readonly bursts: readonly { readonly atMs: number; readonly count: number }[];
   /** When the receiver refuses calls with 503. */
@@ -74,6 +78,9 @@ export interface OutagePlan {
   readonly maxMs: number;
 }
 
+/** Returns the number of a message's tenant or lane. */
+export const groupOf = (id: number, { groups = 1 }: OutagePlan): number => id % groups;
+
 export interface OutageCall {
   readonly atMs: number;
   readonly id: number;
@@ -87,6 +94,8 @@ export interface OutageReport {
   readonly calls: OutageCall[];
   /** The messages whose deliveries have failed. */
   readonly lost: number[];
+  /** When the applications have sent each of their requests to PostgreSQL. */
+  readonly statementsAtMs: number[];
   /** The applications' warnings and errors. */
   readonly logs: string[];
 }

@@ -9,6 +9,9 @@ const expectedLogs =
   /enableShutdownHooks|data source with the default name|keeps failing|is unavailable|asks to slow down/;
 const anyPendingSql = `SELECT FROM deliveries.deliveries WHERE status = 'pending' LIMIT 1`;
 const lostSql = `SELECT payload::text::integer AS id FROM deliveries.deliveries WHERE status = 'failed' ORDER BY 1`;
+const postponeSql = `UPDATE deliveries.deliveries SET due_at = due_at + interval '1 hour' WHERE status = 'pending'`;
+/** How many messages the workers can surely fail within a second. */
+const maxFailuresPerSecond = 1_000;
 
 /** Plays a plan in the current world. */
 export async function play(plan: OutagePlan, network: Network, database: string): Promise<OutageReport> {
@@ -61,9 +64,13 @@ export async function play(plan: OutagePlan, network: Network, database: string)
   /** Lets the skipped messages fail once, and then gives them their history. */
   async function skip(recordedAtMs: readonly number[]): Promise<void> {
     const beganAt = new Date(epochMs + receiver.beganAt);
-    await record([...recordedAtMs.keys()], 0);
-    // No retry is due within a second.
-    await world.sleep(900);
+    const ids = [...recordedAtMs.keys()];
+    while (ids.length > 0) {
+      await record(ids.splice(0, maxFailuresPerSecond), 0);
+      // No retry is due within a second.
+      await world.sleep(900);
+      if (ids.length > 0) await runSql(postponeSql);
+    }
     await runSql('DELETE FROM deliveries.delivery_attempts');
     await runSql(backdateRetriesSql, [beganAt, JSON.stringify(receiver.backdate(recordedAtMs))]);
     // By now, the processes have reported the failures.
@@ -91,5 +98,7 @@ export async function play(plan: OutagePlan, network: Network, database: string)
   await world.sleep(Math.max(0, receiver.beganAt + minMs - world.now));
   do await world.sleep(5_000);
   while (world.now < receiver.beganAt + plan.maxMs && (await runSql(anyPendingSql)).length > 0);
-  return { calls: receiver.calls, lost: (await runSql(lostSql)).map(({ id }) => id), logs };
+  const lost = (await runSql(lostSql)).map(({ id }) => id);
+  const statementsAtMs = network.statements.map(({ at }) => at - receiver.beganAt);
+  return { calls: receiver.calls, lost, statementsAtMs, logs };
 }

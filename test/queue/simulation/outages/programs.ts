@@ -42,6 +42,14 @@ export const waitingJobs = (bursts: OutagePlan['bursts']): OutagePlan => ({
   maxMs: bursts.at(-1)!.atMs + 20 * minute,
 });
 
+/** As {@link waitingJobs}, for 20 tenants with ordering keys in two processes. */
+export const waitingTenants: OutagePlan = {
+  ...waitingJobs([{ atMs: 0, count: 200 }]),
+  groups: 20,
+  hasKeys: true,
+  processes: 2,
+};
+
 /** A tenth of all calls fail. */
 export const randomFailures: OutagePlan = {
   bursts: steadily(100, 5_000, 4 * minute),

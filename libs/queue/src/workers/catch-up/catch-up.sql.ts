@@ -1,3 +1,4 @@
+import { inSubjectKeys } from '../../channels/order/subject-keys';
 import { afterTenantsOf, inKeysOfHandler, isHandlerChannelSql } from '../../core/delivery/handler-rows';
 import { shutdownKind } from '../../core/delivery/outcome';
 import { byId, laneConditions, stillPending, unfinished } from '../../core/delivery/row';
@@ -13,48 +14,60 @@ export const awaitsRandomBackoff = 'd.due_at = d.backoff_due_at';
 /** SQL for the end of the attempt `a`, with a margin, because the report of a failure dates it a little late. */
 const attemptEnd = `a.ended_at + interval '1 second'`;
 
+/** The fields of a `RetryFilter` that {@link earliestRetrySql} reads, as a list of columns. */
+const filterColumns = 'channel text, lane text, since timestamptz, until timestamptz, round integer, error text';
+
 /**
  * Returns SQL for the earliest time to which the retry of the delivery `d` may move. It is null unless the delivery
- * awaits a random backoff and matches the `RetryFilter`. An attempt before `$since` matches if it belongs to an earlier
- * outage, whose catch-up was cut short.
+ * awaits a random backoff and matches the `RetryFilter` in the row `f`. An attempt before `since` matches if it belongs
+ * to an earlier outage, whose catch-up was cut short.
  */
 const earliestRetrySql = (schema: string): string => `
   CASE WHEN ${awaitsRandomBackoff} AND ${stillPending('d')} AND d.claim_token IS NULL AND d.due_at > now()
-        AND coalesce(d.early_attempts, 0) < $round::integer
-        AND ($error::text IS NULL OR d.last_error = $error AND d.tenant = ANY ($tenants::text[])) THEN (
+        AND coalesce(d.early_attempts, 0) < f.round
+        AND (f.error IS NULL OR d.last_error = f.error) THEN (
     SELECT a.ended_at + d.backoff_min_ms * interval '1 ms'
       FROM ${schema}.delivery_attempts a
      WHERE a.delivery_id = d.id
        AND a.number = d.attempts
-       AND a.started_at <= CASE WHEN ${attemptEnd} >= $since::timestamptz THEN $until::timestamptz ELSE (
+       AND a.started_at <= CASE WHEN ${attemptEnd} >= f.since THEN f.until ELSE (
          SELECT o.until
            FROM ${schema}.delivery_outages o
-          WHERE o.channel = $channel::text AND o.lane = $lane::text AND o.since <= ${attemptEnd}
+          WHERE o.channel = f.channel AND o.lane = f.lane AND o.since <= ${attemptEnd}
           ORDER BY o.since DESC
           LIMIT 1) END) END`;
 
-const filterParameters = ['channel', 'lane', 'since', 'until', 'round', 'tenants', 'error'] as const;
+const pageParameters = ['channel', 'filters', 'isByTenant', 'pageSize'] as const;
 
-/** A statement that reads one page of a receiver's waiting deliveries; see {@link summarizePageSql}. */
+/** A statement that reads one page of waiting deliveries; see {@link summarizePageSql}. */
 export type FindRetriesSql = NamedSql<
-  (typeof filterParameters)[number] | 'afterName' | 'afterDueUs' | 'maxDelayMs' | 'pageSize'
+  (typeof pageParameters)[number] | 'lane' | 'tenants' | 'afterName' | 'afterDueUs' | 'maxDelayMs'
 >;
 
-/** Returns the SQL columns that a page has for the delivery `d`. */
-const pageColumns = (schema: string): string =>
-  `d.id, d.attempts, d.due_at, d.created_at, ${earliestRetrySql(schema)} AS earliest_at`;
+/** The SQL columns that a page has for the delivery `d`. */
+const pageColumns = `d.id, d.lane, d.tenant, d.status, d.attempts, d.early_attempts, d.last_error, d.claim_token,
+  d.created_at, d.due_at, d.backoff_due_at, d.backoff_min_ms`;
 
 /**
- * The end of each {@link FindRetriesSql}. It returns the retries in `page` that may move, oldest first, and the position
- * from which the next page is read. Retries that may not run yet are in `early`. An empty page gives no row.
+ * The end of each {@link FindRetriesSql}. It returns the retries in `page` that may move, each with the `reader` of the
+ * filter that it matches, and the position from which the next page is read. Retries that may run now are ordered by
+ * age, and the others by the time from which they may. An empty page gives no row.
+ *
+ * `$filters` has a row for each lane, or with `$isByTenant` for each tenant of a lane. So a hash join finds the filters
+ * of a delivery, however many there are.
  */
-const summarizePageSql = `
-SELECT (SELECT coalesce(json_agg(json_build_object('id', id, 'attempts', attempts) ORDER BY created_at, id), '[]')
-          FROM page
-         WHERE earliest_at < due_at AND earliest_at <= now()) AS ready,
-       (SELECT coalesce(json_agg(json_build_object('id', id, 'attempts', attempts) ORDER BY earliest_at, id), '[]')
-          FROM page
-         WHERE earliest_at < due_at AND earliest_at > now()) AS early,
+const summarizePageSql = (schema: string): string => `,
+matched AS MATERIALIZED (
+  SELECT f.reader, d.id, d.attempts, d.created_at, d.due_at, ${earliestRetrySql(schema)} AS earliest_at
+    FROM page d
+    JOIN json_to_recordset($filters::json) AS f (reader integer, tenant text, ${filterColumns})
+      ON f.lane = d.lane AND f.tenant = CASE WHEN $isByTenant::boolean THEN d.tenant ELSE '' END
+)
+SELECT (SELECT coalesce(json_agg(
+                 json_build_object('reader', reader, 'id', id, 'attempts', attempts, 'isEarly', earliest_at > now())
+                 ORDER BY greatest(earliest_at, now()), created_at, id), '[]')
+          FROM matched
+         WHERE earliest_at < due_at) AS found,
        (SELECT count(*) FROM page)::integer AS size,
        name AS "afterName",
        (extract(epoch FROM due_at) * 1000000)::float8 AS "afterDueUs"
@@ -67,17 +80,17 @@ const withinLongestBackoff = `d.due_at <= now() + $maxDelayMs::float8 * interval
 
 /** Finds the retries that have neither a lane nor an ordering key, in the order of their due times. */
 export const findPlainRetriesSql: FindRetriesSql = new NamedSql(
-  [...filterParameters, 'afterDueUs', 'maxDelayMs', 'pageSize'],
+  [...pageParameters, 'afterDueUs', 'maxDelayMs'],
   (schema) => `
 WITH page AS MATERIALIZED (
-  SELECT ''::text AS name, ${pageColumns(schema)}
+  SELECT ''::text AS name, ${pageColumns}
     FROM ${schema}.deliveries d
    WHERE d.channel = $channel::text AND d.status = 'pending' AND d.ordering_key IS NULL AND d.lane = ''
      AND d.due_at > greatest(now(), ${toTimestamp('$afterDueUs')})
      AND ${withinLongestBackoff}
    ORDER BY d.due_at
    LIMIT $pageSize::integer
-)${summarizePageSql}`,
+)${summarizePageSql(schema)}`,
 );
 
 /**
@@ -85,10 +98,11 @@ WITH page AS MATERIALIZED (
  * times.
  *
  * @param tenantsSql returns a query for the tenants from `$afterName` on, in order. It may refer to itself as `tenant`
+ * @param parameters the further parameters of that query
  */
-function findUnorderedRetriesSql(tenantsSql: (schema: string) => string): FindRetriesSql {
+function findUnorderedRetriesSql(tenantsSql: (schema: string) => string, ...parameters: 'tenants'[]): FindRetriesSql {
   return new NamedSql(
-    [...filterParameters, 'afterName', 'afterDueUs', 'maxDelayMs', 'pageSize'],
+    [...pageParameters, ...parameters, 'lane', 'afterName', 'afterDueUs', 'maxDelayMs'],
     (schema) => `
 WITH RECURSIVE
 tenant (name) AS (${tenantsSql(schema)}
@@ -98,7 +112,7 @@ page AS MATERIALIZED (
   SELECT tenant.name, d.*
     FROM tenant
     LEFT JOIN LATERAL (
-      SELECT ${pageColumns(schema)}
+      SELECT ${pageColumns}
         FROM ${schema}.deliveries d
        WHERE d.channel = $channel AND ${laneConditions('d').unparked} AND d.tenant = tenant.name AND d.lane = $lane
          AND d.due_at > greatest(now(), CASE WHEN tenant.name = $afterName THEN ${toTimestamp('$afterDueUs')} END)
@@ -106,7 +120,7 @@ page AS MATERIALIZED (
        ORDER BY d.due_at
        LIMIT $pageSize::integer) d ON true
    LIMIT $pageSize::integer
-)${summarizePageSql}`,
+)${summarizePageSql(schema)}`,
   );
 }
 
@@ -135,6 +149,7 @@ export const findTenantRetriesSql = findUnorderedRetriesSql(
   SELECT name COLLATE "C" FROM unnest($tenants::text[]) name
    WHERE name COLLATE "C" >= coalesce($afterName::text, '')
    ORDER BY 1`,
+  'tenants',
 );
 
 /**
@@ -142,16 +157,17 @@ export const findTenantRetriesSql = findUnorderedRetriesSql(
  * nothing that waits behind a head.
  *
  * @param inRange an SQL condition on `d.ordering_key` that is one range in the index of keys
+ * @param parameters the further parameters of that condition
  */
-function findHeadRetriesSql(inRange: string): FindRetriesSql {
+function findHeadRetriesSql(inRange: string, ...parameters: 'lane'[]): FindRetriesSql {
   const nextHead = (schema: string, afterKey: string): string => `
-    SELECT d.ordering_key AS name, d.lane, ${pageColumns(schema)}
+    SELECT d.ordering_key AS name, ${pageColumns}
       FROM ${schema}.deliveries d
      WHERE d.channel = $channel::text AND ${unfinished('d')} AND ${inRange} AND d.ordering_key > ${afterKey}
      ORDER BY d.ordering_key, d.ordinal
      LIMIT 1`;
   return new NamedSql(
-    [...filterParameters, 'afterName', 'pageSize'],
+    [...pageParameters, ...parameters, 'afterName'],
     (schema) => `
 WITH RECURSIVE
 head AS (
@@ -160,38 +176,43 @@ head AS (
   SELECT later.* FROM head CROSS JOIN LATERAL (${nextHead(schema, 'head.name')}) later
 ),
 page AS MATERIALIZED (
-  SELECT name, id, attempts, due_at, created_at, CASE WHEN lane = $lane THEN earliest_at END AS earliest_at
-    FROM head
-   LIMIT $pageSize::integer
-)${summarizePageSql}`,
+  SELECT * FROM head LIMIT $pageSize::integer
+)${summarizePageSql(schema)}`,
   );
 }
 
-/** Finds a receiver's retries among all ordering keys of its channel. */
+/** Finds the retries among all ordering keys of a channel. */
 export const findKeyRetriesSql = findHeadRetriesSql('true');
+
+/** Finds the retries in the ordering keys of a webhook endpoint, without reading the keys of other endpoints. */
+export const findSubjectKeyRetriesSql = findHeadRetriesSql(inSubjectKeys('d', '$lane::text'), 'lane');
 
 /** Together, these find the retries in a handler's ordering keys, without reading the keys of other handlers. */
 export const findHandlerKeyRetriesSql = (['orderingKey', 'latestOnly'] as const).map((option) =>
-  findHeadRetriesSql(inKeysOfHandler('$lane::text', option)),
+  findHeadRetriesSql(inKeysOfHandler('$lane::text', option), 'lane'),
 );
 
 /**
- * Makes the first `$most` of these retries due that may still move, and counts that. It leaves `backoff_due_at` as it
- * is, so that a retry that fails can return to that time. `position` counts in `$ids`, from 1.
+ * For each of the `$portions`, makes the first `most` of its retries due that may still move, and counts that. It
+ * leaves `backoff_due_at` as it is, so that a retry that fails can return to that time. `position` counts in `ids`,
+ * from 1.
  */
 export const releaseRetriesSql = new NamedSql(
-  [...filterParameters, 'ids', 'most'],
+  ['portions'],
   (schema) => `
 WITH locked AS MATERIALIZED (
-  SELECT d.*, given.position
-    FROM unnest($ids::uuid[]) WITH ORDINALITY AS given (id, position)
+  SELECT f.portion, chosen.*
+    FROM json_to_recordset($portions::json) AS f (portion integer, ids uuid[], most integer, ${filterColumns})
    CROSS JOIN LATERAL (
-      SELECT d.id, ${earliestRetrySql(schema)} AS earliest_at
-        FROM ${schema}.deliveries d
-       WHERE d.id = given.id
-         AND d.due_at > ${earliestRetrySql(schema)}
-         FOR UPDATE SKIP LOCKED) d
-   LIMIT $most::integer
+      SELECT d.*, given.position
+        FROM unnest(f.ids) WITH ORDINALITY AS given (id, position)
+       CROSS JOIN LATERAL (
+          SELECT d.id, ${earliestRetrySql(schema)} AS earliest_at
+            FROM ${schema}.deliveries d
+           WHERE d.id = given.id
+             AND d.due_at > ${earliestRetrySql(schema)}
+             FOR UPDATE SKIP LOCKED) d
+       LIMIT f.most) chosen
 )
 UPDATE ${schema}.deliveries d
    SET due_at = greatest(locked.earliest_at, now() + locked.position * interval '1 us'),
@@ -199,7 +220,7 @@ UPDATE ${schema}.deliveries d
        early_attempts = coalesce(d.early_attempts, 0) + 1
   FROM locked
  WHERE ${byId('d', 'locked.id')}
-RETURNING d.id, d.attempts, locked.position::integer`,
+RETURNING locked.portion, d.id, d.attempts, locked.position::integer`,
 );
 
 /**
@@ -209,13 +230,14 @@ RETURNING d.id, d.attempts, locked.position::integer`,
 export type RetryProgress = 'delayed' | 'waiting' | 'running' | 'succeeded' | 'failed' | 'dropped';
 
 /**
- * Selects the {@link RetryProgress} of released retries, whichever process has taken them. A long postponement counts as
- * a failure, because the receiver has not taken the delivery. `$attempts` has the counts at the time of the release.
+ * Selects the {@link RetryProgress} of released retries in their order, whichever process has taken them. A long
+ * postponement counts as a failure, because the receiver has not taken the delivery. `$attempts` has the counts at the
+ * time of the release.
  */
 export const retryProgressSql = new NamedSql(
   ['ids', 'attempts'],
   (schema) => `
-SELECT given.id, coalesce((
+SELECT coalesce((
          SELECT CASE WHEN d.status = 'cancelled' THEN 'dropped'
                      WHEN d.status <> 'pending' THEN d.status
                      WHEN d.claim_token IS NOT NULL THEN 'running'
@@ -225,7 +247,8 @@ SELECT given.id, coalesce((
                      ELSE 'waiting' END
            FROM ${schema}.deliveries d
           WHERE d.id = given.id), 'dropped') AS progress
-  FROM unnest($ids::uuid[], $attempts::integer[]) AS given (id, attempts)`,
+  FROM unnest($ids::uuid[], $attempts::integer[]) WITH ORDINALITY AS given (id, attempts, position)
+ ORDER BY given.position`,
 );
 
 /**
@@ -236,27 +259,47 @@ export const lateSuccessesSql = new NamedSql(
   ['ids'],
   (schema) => `
 SELECT d.channel, d.lane, d.tenant, failure.error, max(d.settled_at) AS at,
-       bool_or(r.catching_up_until > now()) IS TRUE AS "isMarked"
+       bool_or(r.catching_up_until > now()) IS TRUE AS "isMarked",
+       bool_or(d.early_attempts IS NULL AND (failure.started_at <= outage.until) IS NOT TRUE) AS "isUnprompted"
   FROM unnest($ids::uuid[]) AS given (id)
  CROSS JOIN LATERAL (SELECT * FROM ${schema}.deliveries d WHERE d.id = given.id OFFSET 0) d
  CROSS JOIN LATERAL (
-    SELECT a.error
+    SELECT a.error, a.started_at
       FROM ${schema}.delivery_attempts a
      WHERE a.delivery_id = d.id AND a.error <> '${shutdownKind}'
      ORDER BY a.number DESC
      LIMIT 1) failure
   LEFT JOIN LATERAL (
     SELECT * FROM ${schema}.delivery_receivers r WHERE r.channel = d.channel AND r.lane = d.lane OFFSET 0) r ON true
+  LEFT JOIN LATERAL (
+    SELECT o.until
+      FROM ${schema}.delivery_outages o
+     WHERE o.channel = d.channel AND o.lane = d.lane
+     ORDER BY o.since DESC
+     LIMIT 1) outage ON true
  WHERE d.status = 'succeeded'
    AND (r.failing_since <= d.settled_at - interval '1 minute' AND r.failures >= 3) IS NOT TRUE
  GROUP BY d.channel, d.lane, d.tenant, failure.error`,
 );
 
-/** Stores that a process catches up with a receiver's retries for at least `$forMs` more. */
+/**
+ * Stores that a process catches up with the retries of these receivers, for at least `$forMs` more. It locks them in
+ * the same order as the receivers' reports do, so that the two can't deadlock.
+ */
 export const markCatchingUpSql = new NamedSql(
-  ['channel', 'lane', 'forMs'],
+  ['channels', 'lanes', 'forMs'],
   (schema) => `
+WITH locked AS MATERIALIZED (
+  SELECT mark.*
+    FROM (SELECT channel, lane, max(for_ms) AS for_ms
+            FROM unnest($channels::text[], $lanes::text[], $forMs::float8[]) AS given (channel, lane, for_ms)
+           GROUP BY channel, lane
+           ORDER BY channel, lane) mark
+   CROSS JOIN LATERAL (
+      SELECT FROM ${schema}.delivery_receivers r WHERE r.channel = mark.channel AND r.lane = mark.lane FOR UPDATE) r
+)
 UPDATE ${schema}.delivery_receivers r
-   SET catching_up_until = greatest(r.catching_up_until, now() + $forMs::float8 * interval '1 ms')
- WHERE r.channel = $channel AND r.lane = $lane`,
+   SET catching_up_until = greatest(r.catching_up_until, now() + locked.for_ms * interval '1 ms')
+  FROM locked
+ WHERE r.channel = locked.channel AND r.lane = ANY (ARRAY[locked.lane])`,
 );

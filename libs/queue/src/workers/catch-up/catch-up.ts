@@ -1,13 +1,13 @@
-import type { SqlRunner } from '../../database/connections/named-sql';
+import type { CatchUpStore } from './catch-up-store';
 import type { Marks } from './marks';
-import type { ReadBudget } from './read-budget';
 import { Stops } from './stops';
+import type { Sweeps } from './sweeps';
 
 /** What the catch-ups of a process share. */
 export interface CatchUpParts {
-  readonly run: SqlRunner;
+  readonly store: CatchUpStore;
   readonly marks: Marks;
-  readonly budget: ReadBudget;
+  readonly sweeps: Sweeps;
 }
 
 /** The receiver of a catch-up, and the settings of its deliveries that a catch-up depends on. */
@@ -36,6 +36,11 @@ export abstract class CatchUp {
 
   get isOver(): boolean {
     return performance.now() >= this.endsAt;
+  }
+
+  /** Ends the catch-up. The retries that it has not released keep their times. */
+  end(): void {
+    this.endsAt = -Infinity;
   }
 
   /** Releases the next portion, plans the next step, and returns how many retries have become due. */

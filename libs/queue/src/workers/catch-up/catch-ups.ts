@@ -2,25 +2,22 @@ import { Injectable } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
 import { BoundedSet, dayMs, minuteMs, secondMs, withTimeout } from '../../../../utils/src';
 import { ChannelRegistry } from '../../channels/registry/channel-registry';
-import { toArrayLiteral } from '../../core/delivery/row';
+import { handlerTenantOf } from '../../core/delivery/handler-rows';
 import { Loop } from '../../core/process/loop';
 import { codeOf, isOutage } from '../../database/connections/connection-errors';
-import type { SqlRunner } from '../../database/connections/named-sql';
 import { OwnDatabase } from '../../database/connections/own-database';
 import { WakeUps } from '../../database/wake-up/wake-ups';
 import { AttemptObserver, type EndedSend, type SendSubscriber } from '../attempt/attempt-observer';
 import { movableBackoffOf } from '../settle/decide-settlement';
 import { DeliveryWorkers } from '../worker/delivery-workers';
 import type { CatchUp, CatchUpParts, CatchUpReceiver } from './catch-up';
-import { lateSuccessesSql } from './catch-up.sql';
+import { CatchUpStore, type LateSuccess } from './catch-up-store';
 import { Marks, receiverKey } from './marks';
 import { type EndedOutage, OutageCatchUp } from './outage-catch-up';
-import { maxStepIntervalMs } from './pass';
-import { ReadBudget } from './read-budget';
-import { type LateSuccess, SuccessCatchUp, tenantsOf } from './success-catch-up';
+import { maxStepIntervalMs, stepIntervalMs } from './pass';
+import { SuccessCatchUp, tenantsOf } from './success-catch-up';
+import { Sweeps } from './sweeps';
 
-/** The timeout of each statement of a catch-up. */
-const statementTimeoutMs = 10_000;
 /** How long a shutdown waits for the step in progress. */
 const closeTimeoutMs = 1_000;
 /** After how many failures a success is a late one. With fewer, random failures would often start a catch-up. */
@@ -48,6 +45,7 @@ export class CatchUps implements SendSubscriber {
   private lateReadAt = -Infinity;
   private readonly steps = new Loop(() => this.runDueSteps());
   private readonly lateReads = new Loop(() => this.readLateSuccesses());
+  private readonly shutdownController = new AbortController();
   private readonly parts: CatchUpParts;
   private warnedAt = -Infinity;
 
@@ -59,9 +57,8 @@ export class CatchUps implements SendSubscriber {
     private readonly wakeUps: WakeUps,
   ) {
     observer.subscribe(this);
-    const run: SqlRunner = (sql, values) =>
-      database.indexedTransaction((runInTransaction) => runInTransaction(sql, values), statementTimeoutMs);
-    this.parts = { run, marks: new Marks(run), budget: new ReadBudget() };
+    const store = new CatchUpStore(database, this.shutdownController.signal);
+    this.parts = { store, marks: new Marks(store), sweeps: new Sweeps(store) };
   }
 
   /** Begins to catch up after an outage, in place of the catch-up of its receiver's last outage. */
@@ -86,6 +83,7 @@ export class CatchUps implements SendSubscriber {
 
   /** Stops all catch-ups. The retries that they have not released keep their times. */
   async close(): Promise<void> {
+    this.shutdownController.abort();
     await withTimeout(closeTimeoutMs, Promise.all([this.steps.stop(), this.lateReads.stop()]));
   }
 
@@ -103,12 +101,11 @@ export class CatchUps implements SendSubscriber {
 
   /** Reads the tenants and last errors of the gathered successes. If that fails, the next late success takes over. */
   private async readLateSuccesses(): Promise<void> {
-    const ids = toArrayLiteral([...this.lateIds]);
+    const ids = [...this.lateIds];
     this.lateIds.clear();
     this.lateReadAt = performance.now();
     try {
-      const successes: LateSuccess[] = await this.parts.run(lateSuccessesSql, { ids });
-      for (const success of successes) this.beginAfter(success);
+      for (const success of await this.parts.store.readLateSuccesses(ids)) this.beginAfter(success);
     } catch (error) {
       this.warnUnlessTemporary(error);
     }
@@ -121,8 +118,8 @@ export class CatchUps implements SendSubscriber {
   private beginAfter(success: LateSuccess): void {
     const { channel, lane, error } = success;
     const receiver = this.findReceiver(channel, lane);
-    const isInOtherProcess = success.isMarked && !this.parts.marks.isOwn(success);
-    if (!receiver || isInOtherProcess || this.ofOutages.get(receiverKey(success))?.isSucceeding) return;
+    if (!receiver || this.isLeftToOtherProcess(success)) return;
+    if (this.ofOutages.get(receiverKey(success))?.isSucceeding) return;
     const key = JSON.stringify([channel, lane, tenantsOf(success)[0], error]);
     const running = this.ofSuccesses.get(key);
     if (running) running.add(success);
@@ -130,30 +127,45 @@ export class CatchUps implements SendSubscriber {
     this.steps.wake();
   }
 
+  /**
+   * Whether another process catches up with the retries that a success would free. Its mark covers a whole handler, and
+   * it only knows the tenants whose successes it has seen. So the first success of a tenant counts in any process.
+   */
+  private isLeftToOtherProcess(success: LateSuccess): boolean {
+    const { channel, lane, tenant, isMarked, isUnprompted } = success;
+    const mayBeFurtherTenant = isUnprompted && handlerTenantOf(channel, lane, tenant) !== undefined;
+    return isMarked && !mayBeFurtherTenant && !this.parts.marks.isOwn(success);
+  }
+
   /** Runs one step of each catch-up whose time has come, and schedules the next run. */
   private async runDueSteps(): Promise<void> {
+    const all = [...this.ofOutages.values(), ...this.ofSuccesses.values()];
+    const due = all.filter(({ isOver, nextStepAt }) => !isOver && nextStepAt <= performance.now());
+    const releasedCounts = await Promise.all(due.map((catchUp) => this.tryStep(catchUp)));
+    const channels = due.filter((_, index) => releasedCounts[index]! > 0).map(({ receiver }) => receiver.channel);
+    for (const channel of new Set(channels)) this.wakeUps.changed(channel);
+
+    // A stopped catch-up can wait for `retry.max`, and a timer of over 24 days would fire at once.
+    const maxWaitMs = dayMs;
+    // Catch-ups that have begun at different moments then take their next steps together, and share the statements.
+    const minWaitMs = due.length > 0 ? stepIntervalMs : 0;
     for (const catchUps of [this.ofOutages, this.ofSuccesses]) {
-      for (const [key, catchUp] of catchUps) {
-        if (this.steps.isStopped) return;
-        const isDue = !catchUp.isOver && catchUp.nextStepAt <= performance.now();
-        const canGoOn = !isDue || (await this.tryStep(catchUp));
-        // A stopped catch-up can wait for `retry.max`, and a timer of over 24 days would fire at once.
-        const waitMs = Math.min(dayMs, Math.max(0, catchUp.nextStepAt - performance.now()));
-        if (canGoOn && !catchUp.isOver) this.steps.wake(waitMs);
-        else if (catchUps.get(key) === catchUp) catchUps.delete(key);
+      for (const [key, { isOver, nextStepAt }] of catchUps) {
+        if (isOver) catchUps.delete(key);
+        else this.steps.wake(Math.min(maxWaitMs, Math.max(minWaitMs, nextStepAt - performance.now())));
       }
     }
   }
 
-  /** Runs one step, and returns whether the catch-up can go on. It outlasts an outage of the database. */
-  private async tryStep(catchUp: CatchUp): Promise<boolean> {
+  /** Runs one step, and returns how many retries it has released. An error ends the catch-up, unless it is an outage. */
+  private async tryStep(catchUp: CatchUp): Promise<number> {
     try {
-      if ((await catchUp.step()) > 0) this.wakeUps.changed(catchUp.receiver.channel);
-      return true;
+      return await catchUp.step();
     } catch (error) {
-      catchUp.nextStepAt = performance.now() + maxStepIntervalMs;
+      if (isOutage(error)) catchUp.nextStepAt = performance.now() + maxStepIntervalMs;
+      else catchUp.end();
       this.warnUnlessTemporary(error);
-      return isOutage(error);
+      return 0;
     }
   }
 

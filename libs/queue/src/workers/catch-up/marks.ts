@@ -1,6 +1,5 @@
 import { BoundedMap, secondMs } from '../../../../utils/src';
-import type { SqlRunner } from '../../database/connections/named-sql';
-import { markCatchingUpSql } from './catch-up.sql';
+import type { CatchUpStore } from './catch-up-store';
 
 /** How long a mark outlasts the next step of its catch-up. */
 const marginMs = 10 * secondMs;
@@ -16,13 +15,13 @@ export const receiverKey = ({ channel, lane }: Receiver): string => `${channel} 
 
 /**
  * Writes `delivery_receivers.catching_up_until`. While that mark lasts, the dashboard asks for no click, and late
- * successes in other processes begin no catch-up.
+ * successes in other processes begin a catch-up only for a further tenant.
  */
 export class Marks {
   /** The `performance.now()` until which this process has marked each receiver. */
   private readonly markedUntil = new BoundedMap<string, number>(maxMarks);
 
-  constructor(private readonly run: SqlRunner) {}
+  constructor(private readonly store: CatchUpStore) {}
 
   isOwn(receiver: Receiver): boolean {
     return this.endOf(receiver) > performance.now();
@@ -32,7 +31,7 @@ export class Marks {
   async renew(receiver: Receiver, time = performance.now()): Promise<void> {
     if (this.endOf(receiver) > time + marginMs / 2) return;
     const { channel, lane } = receiver;
-    await this.run(markCatchingUpSql, { channel, lane, forMs: time + marginMs - performance.now() });
+    await this.store.marks.load({ channel, lane, forMs: time + marginMs - performance.now() });
     this.markedUntil.set(receiverKey(receiver), time + marginMs);
   }
 

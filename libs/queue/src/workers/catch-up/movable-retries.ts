@@ -1,112 +1,48 @@
-import { handlerChannels } from '../../core/delivery/handler-rows';
-import { toArrayLiteral } from '../../core/delivery/row';
-import type { SqlRunner } from '../../database/connections/named-sql';
-import {
-  findHandlerKeyRetriesSql,
-  findKeyRetriesSql,
-  findLaneRetriesSql,
-  findPlainRetriesSql,
-  type FindRetriesSql,
-  findTenantRetriesSql,
-  releaseRetriesSql,
-} from './catch-up.sql';
-import type { ReadBudget } from './read-budget';
+import type { CatchUpParts } from './catch-up';
+import type { Page, Retry, RetryFilter } from './catch-up-store';
+import type { Sweep, SweepReader } from './sweeps';
 
-/** How many waiting deliveries one statement reads. No index has them by age, so only each page is sorted by it. */
-const pageSize = 10_000;
 /** How many more ids a release is given than it needs, because some have run or moved since they were read. */
 const spareIds = 100;
 
-/** Which retries of one receiver a pass frees. The times are by the database's clock. */
-export interface RetryFilter {
-  readonly channel: string;
-  /** The receiver's lane. It is empty for deliveries without a lane. */
-  readonly lane: string;
-  /** The time in which their last attempt has run. */
-  readonly since: Date | '-infinity';
-  readonly until: Date | 'infinity';
-  /** They have had fewer early attempts than this. */
-  readonly round: number;
-  /** Their last error, and the values of their column `tenant`. Both are null for all retries. */
-  readonly error: string | null;
-  readonly tenants: readonly string[] | null;
-}
-
-/** A retry, with the number of attempts that its delivery has had. */
-export interface Retry {
-  readonly id: string;
-  readonly attempts: number;
-}
-
-/** The tenant or ordering key, and the due time, behind which a page begins. Both are null for the first page. */
-interface PagePosition {
-  readonly afterName: string | null;
-  readonly afterDueUs: number | null;
-}
-
-/** The row of a {@link FindRetriesSql}. `size` also counts the deliveries that may not move. */
-interface PageRow extends PagePosition {
-  readonly ready: readonly Retry[];
-  readonly early: readonly Retry[];
-  readonly size: number;
-}
-
-const firstPage: PagePosition = { afterName: null, afterDueUs: null };
-const emptyPage: PageRow = { ...firstPage, ready: [], early: [], size: 0 };
-
 const byAttempts = (a: Retry, b: Retry): number => a.attempts - b.attempts;
 
-/** A range of an index, and the statement that reads it. */
-interface IndexRange {
-  readonly sql: FindRetriesSql;
-  /** It is the same in all passes that read the same rows. */
-  readonly name: string;
-}
-
-/** Returns the ranges that together have all waiting deliveries that may match a filter. */
-function rangesOf({ channel, lane, tenants }: RetryFilter): IndexRange[] {
-  const keysOfChannel = { sql: findKeyRetriesSql, name: `keys ${channel}` };
-  if (lane === '') return [{ sql: findPlainRetriesSql, name: `plain ${channel}` }, keysOfChannel];
-  const unordered = {
-    sql: tenants ? findTenantRetriesSql : findLaneRetriesSql,
-    name: JSON.stringify([channel, lane, tenants]),
-  };
-  if (!handlerChannels.includes(channel)) return [unordered, keysOfChannel];
-  return [unordered, ...findHandlerKeyRetriesSql.map((sql, index) => ({ sql, name: `${index} ${channel} ${lane}` }))];
-}
-
-/** Finds and releases the retries of one pass. It reads the next page only when the last one is used up. */
-export class MovableRetries {
-  /** The ranges that have not been read to their end. */
-  private readonly ranges: IndexRange[];
-  private position = firstPage;
-  /** The retries of the current page that have not been released, in the order in which they will be. */
-  private ready: Retry[] = [];
+/** Finds and releases the retries of one pass. It asks for the next page only when the last one is used up. */
+export class MovableRetries implements SweepReader {
+  private readonly sweeps: readonly Sweep[];
+  /** The retries that were found and have not been released, in the order in which they will be. */
+  private readonly ready: Retry[] = [];
   /** The retries that could not run yet when they were read. They come last, because the next portion waits for them. */
   private readonly early: Retry[] = [];
   private isByAttempts = false;
 
-  /**
-   * @param maxDelayMs the longest backoff of the receiver's deliveries
-   * @param budget without one, pages are read as soon as they are needed
-   */
+  /** @param maxDelayMs the longest backoff of the receiver's deliveries */
   constructor(
-    private readonly run: SqlRunner,
+    private readonly parts: CatchUpParts,
     readonly filter: RetryFilter,
-    private readonly maxDelayMs: number,
-    private readonly budget?: ReadBudget,
+    readonly maxDelayMs: number,
   ) {
-    this.ranges = rangesOf(filter);
+    this.sweeps = parts.sweeps.join(this);
   }
 
   get isAtEnd(): boolean {
-    return this.ready.length + this.ranges.length + this.early.length === 0;
+    return this.ready.length + this.early.length === 0 && !this.nextSweep;
   }
 
   /** Whether the next page is needed, but may not be read yet. */
-  get waitsForBudget(): boolean {
-    const [range] = this.ranges;
-    return this.ready.length === 0 && range !== undefined && this.budget?.isSpent(range.name) === true;
+  get waitsForRest(): boolean {
+    return this.ready.length === 0 && this.nextSweep?.isResting === true;
+  }
+
+  /** The first sweep that has not been read to its end. */
+  private get nextSweep(): Sweep | undefined {
+    return this.sweeps.find(({ isAtEnd }) => !isAtEnd);
+  }
+
+  /** Takes the retries of a page, which another pass may have asked for. */
+  add(found: Page['found']): void {
+    for (const retry of found) (retry.isEarly ? this.early : this.ready).push(retry);
+    if (this.isByAttempts) this.ready.sort(byAttempts);
   }
 
   /**
@@ -126,9 +62,10 @@ export class MovableRetries {
     const released: Retry[] = [];
     let hasReadFullPage = false;
     while (!this.isAtEnd) {
-      if (this.ready.length === 0 && this.ranges.length > 0) {
-        if (hasReadFullPage || this.waitsForBudget) break;
-        hasReadFullPage = await this.readPage();
+      const sweep = this.nextSweep;
+      if (this.ready.length === 0 && sweep) {
+        if (hasReadFullPage || sweep.isResting) break;
+        hasReadFullPage = await sweep.readPage();
       } else if (released.length < count) {
         const retries = this.ready.length > 0 ? this.ready : this.early;
         released.push(...(await this.releaseFrom(retries, count - released.length)));
@@ -137,27 +74,17 @@ export class MovableRetries {
     return released;
   }
 
-  /** Reads the next page, and returns whether it was full. */
-  private async readPage(): Promise<boolean> {
-    const { sql, name } = this.ranges[0]!;
-    const values = { ...this.filter, ...this.position, maxDelayMs: this.maxDelayMs, pageSize };
-    const [page = emptyPage]: PageRow[] = await this.run(sql, values);
-    this.ready = this.isByAttempts ? page.ready.toSorted(byAttempts) : [...page.ready];
-    this.early.push(...page.early);
-    this.budget?.spend(name, page.size - page.ready.length - page.early.length);
-    const isFull = page.size === pageSize;
-    this.position = isFull ? { afterName: page.afterName, afterDueUs: page.afterDueUs } : firstPage;
-    if (!isFull) this.ranges.shift();
-    return isFull;
-  }
-
   /** Releases the first of these retries that may still move, and removes them and those it has passed from the list. */
   private async releaseFrom(retries: Retry[], most: number): Promise<Retry[]> {
-    const offered = retries.slice(0, most + spareIds).map(({ id }) => id);
-    const values = { ...this.filter, ids: toArrayLiteral(offered), most };
-    const rows: (Retry & { position: number })[] = await this.run(releaseRetriesSql, values);
-    const usedCount = rows.length < most ? offered.length : Math.max(...rows.map(({ position }) => position));
-    retries.splice(0, usedCount);
-    return rows;
+    // A page can arrive during the statement and reorder the list, so the offered retries leave it meanwhile.
+    const offered = retries.splice(0, most + spareIds);
+    let usedCount = 0;
+    try {
+      const rows = await this.parts.store.releases.load({ ...this.filter, ids: offered.map(({ id }) => id), most });
+      usedCount = rows.length < most ? offered.length : Math.max(...rows.map(({ position }) => position));
+      return rows;
+    } finally {
+      retries.unshift(...offered.slice(usedCount));
+    }
   }
 }

@@ -62,8 +62,8 @@ export class OutageCatchUp extends CatchUp {
   }
 
   async step(): Promise<number> {
-    await this.parts.marks.renew(this.receiver);
     const pass = (this.pass ??= this.beginPass());
+    await this.parts.marks.renew(this.receiver);
     const releasedCount = await pass.step();
     this.nextStepAt = pass.isStopped ? this.endsAt : performance.now() + pass.intervalMs;
     if (pass.hasEnded) await this.planNextPass(pass);
@@ -81,8 +81,7 @@ export class OutageCatchUp extends CatchUp {
     const round = isNewRound ? this.round : 1;
     const until = round === 1 ? this.outage.until : 'infinity';
     const filter = { ...this.outage, until, round, error: null, tenants: null } as const;
-    const { run } = this.parts;
-    return new Pass(run, new MovableRetries(run, filter, this.receiver.maxDelayMs), this.stops);
+    return new Pass(this.parts.store, new MovableRetries(this.parts, filter, this.receiver.maxDelayMs), this.stops);
   }
 
   /** Plans the next round or the pass for hung attempts, and ends the catch-up if neither is left. */
@@ -95,7 +94,7 @@ export class OutageCatchUp extends CatchUp {
       this.nextRoundAt = Math.min(now + delayMs, latestAt);
     }
     this.nextStepAt = Math.min(this.nextRoundAt, this.hungEndAt);
-    if (this.nextStepAt === Infinity) this.endsAt = -Infinity;
+    if (this.nextStepAt === Infinity) this.end();
     else await this.parts.marks.renew(this.receiver, this.nextStepAt);
   }
 }

@@ -1,7 +1,5 @@
 import { secondMs } from '../../../../utils/src';
-import { toArrayLiteral } from '../../core/delivery/row';
-import type { SqlRunner } from '../../database/connections/named-sql';
-import { type RetryProgress, retryProgressSql } from './catch-up.sql';
+import type { CatchUpStore } from './catch-up-store';
 import type { MovableRetries } from './movable-retries';
 import { Portions, type ProgressCounts } from './portions';
 import type { Stops } from './stops';
@@ -10,7 +8,7 @@ import type { Stops } from './stops';
  * The time between two steps of a first round while the workers take the retries. It grows by as much with each round,
  * because the pace may be what has made those retries fail.
  */
-const stepIntervalMs = 250;
+export const stepIntervalMs = 250;
 /** The longest time between two steps. The interval grows to this while the workers take none, as in a pause. */
 export const maxStepIntervalMs = 2 * secondMs;
 
@@ -27,7 +25,7 @@ export class Pass {
   private readonly unfinished = new Map<string, number>();
 
   constructor(
-    private readonly run: SqlRunner,
+    private readonly store: CatchUpStore,
     private readonly retries: MovableRetries,
     private readonly stops: Stops,
   ) {}
@@ -74,7 +72,7 @@ export class Pass {
 
     const waitsForWorkers = size === 0 && counts.waiting + counts.delayed > 0 && counts.running === 0;
     const hasProgress = released.length + counts.succeeded + counts.failed > 0;
-    const isStalled = !hasProgress && (waitsForWorkers || this.hasReleasedAll || this.retries.waitsForBudget);
+    const isStalled = !hasProgress && (waitsForWorkers || this.hasReleasedAll || this.retries.waitsForRest);
     const usualMs = this.retries.filter.round * stepIntervalMs;
     this.intervalMs = isStalled ? Math.min(2 * this.intervalMs, maxStepIntervalMs) : usualMs;
     return released.length;
@@ -84,15 +82,12 @@ export class Pass {
   private async readProgress(): Promise<ProgressCounts> {
     const counts = { delayed: 0, waiting: 0, running: 0, succeeded: 0, failed: 0, dropped: 0 };
     if (this.unfinished.size === 0) return counts;
-    const rows: { id: string; progress: RetryProgress }[] = await this.run(retryProgressSql, {
-      ids: toArrayLiteral([...this.unfinished.keys()]),
-      attempts: toArrayLiteral([...this.unfinished.values()]),
-    });
-    for (const { id, progress } of rows) {
+    const retries = Array.from(this.unfinished, ([id, attempts]) => ({ id, attempts }));
+    for (const [index, progress] of (await this.store.progress.load(retries)).entries()) {
       counts[progress] += 1;
       const isAwaited =
         progress === 'delayed' ? !this.hasReleasedAll : progress === 'waiting' || progress === 'running';
-      if (!isAwaited) this.unfinished.delete(id);
+      if (!isAwaited) this.unfinished.delete(retries[index]!.id);
     }
     return counts;
   }

@@ -1,20 +1,8 @@
 import { handlerChannels, handlerTenantOf, levelsOf } from '../../core/delivery/handler-rows';
 import { CatchUp, type CatchUpParts, type CatchUpReceiver } from './catch-up';
+import type { LateSuccess } from './catch-up-store';
 import { MovableRetries } from './movable-retries';
 import { Pass } from './pass';
-
-/** The success of a delivery that had failed several times. It suggests that the cause of its last error has gone. */
-export interface LateSuccess {
-  readonly channel: string;
-  readonly lane: string;
-  /** The delivery's column `tenant`. */
-  readonly tenant: string;
-  readonly error: string;
-  /** When it succeeded, by the database's clock. */
-  readonly at: Date;
-  /** Whether a process has marked its receiver as catching up. */
-  readonly isMarked: boolean;
-}
 
 /** Returns the values of the column `tenant` that stand for the tenant of a success. Priorities are stored there too. */
 export function tenantsOf({ channel, lane, tenant }: LateSuccess): string[] {
@@ -53,7 +41,7 @@ export class SuccessCatchUp extends CatchUp {
     const releasedCount = await pass.step();
     this.nextStepAt = pass.isStopped ? this.endsAt : performance.now() + pass.intervalMs;
     if (pass.hasReleasedAll) this.pass = undefined;
-    if (pass.hasReleasedAll && !this.needsPass) this.endsAt = -Infinity;
+    if (pass.hasReleasedAll && !this.needsPass) this.end();
     if (releasedCount > 0) await this.parts.marks.renew(this.receiver);
     return releasedCount;
   }
@@ -63,7 +51,6 @@ export class SuccessCatchUp extends CatchUp {
     const { channel, lane, error, at } = this.latest;
     const tenants = tenantsOf(this.latest);
     const filter = { channel, lane, since: '-infinity', until: at, round: 1, error, tenants } as const;
-    const { run, budget } = this.parts;
-    return new Pass(run, new MovableRetries(run, filter, this.receiver.maxDelayMs, budget), this.stops);
+    return new Pass(this.parts.store, new MovableRetries(this.parts, filter, this.receiver.maxDelayMs), this.stops);
   }
 }

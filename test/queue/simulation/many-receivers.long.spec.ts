@@ -1,0 +1,40 @@
+// Outages of 200 tenants or lanes, and the attempts of programs without an outage beside the last release.
+import { lastRelease } from '../../support/releases/checkout';
+import { useOutages } from './outages/judge';
+import { type ManyReceivers, manyReceivers, recoveriesMs } from './outages/many-receivers';
+import { badPayloads, brokenTenant, waitingJobs, waitingTenants } from './outages/programs';
+
+const today = useOutages();
+const released = useOutages(lastRelease);
+
+const print = (figures: unknown) =>
+  process.stderr.write(`${expect.getState().currentTestName}: ${JSON.stringify(figures)}\n`);
+
+describe.each([true, false])('with ordering keys: %s', (hasKeys) => {
+  it.each<[string, Pick<ManyReceivers, 'kind' | 'isPartial'>]>([
+    ['tenants of a handler that has other successes', { kind: 'jobs', isPartial: true }],
+    ['tenants of a handler that was down', { kind: 'jobs' }],
+    ['lanes', { kind: 'lane' }],
+  ])('the retries of 200 %s follow within 30 seconds, although one stays broken', async (_, outage) => {
+    const plan = manyReceivers({ count: 200, hasKeys, hasBrokenGroup: true, ...outage });
+    const report = await today(plan);
+
+    const longestMs = Math.max(...recoveriesMs(report, plan).slice(1));
+    print({ longestMs });
+    expect(longestMs).toBeLessThan(30_000);
+    expect(report.logs).toEqual([]);
+  });
+});
+
+it.each([
+  ['bad payloads beside successes', badPayloads(24)],
+  ['the jobs of a tenant that stays broken', brokenTenant],
+  ['waiting jobs', waitingJobs([{ atMs: 0, count: 200 }])],
+  ['the waiting jobs of tenants', waitingTenants],
+])('%s get no more attempts than on the last release', async (_, plan) => {
+  const reports = await Promise.all([today(plan), released(plan)]);
+
+  const [now, before] = reports.map(({ calls, lost }) => ({ attempts: calls.length, lost: lost.length }));
+  print({ now, before });
+  expect(now!.attempts).toBeLessThanOrEqual(before!.attempts);
+});
