@@ -39,7 +39,8 @@ export class Crawler {
         const kind = kindOf(link);
         const position = positions.get(kind) ?? 0;
         positions.set(kind, position + 1);
-        const signature = `${withoutIds(link.label)} ${kind}`;
+        const label = withoutIds(link.label);
+        const signature = `${label} ${kind}`;
         this.knownLinks.add(signature);
         if (earlierLinks.has(signature) || !this.isInside(link.url, visit)) continue;
 
@@ -47,7 +48,7 @@ export class Crawler {
         const address = link.url.pathname + link.url.search;
         if (opened.has(address) || opened.size >= (this.site.pagesPerKind ?? 4)) continue;
         openedByKind.set(kind, opened.add(address));
-        queue.push({ page: await visit.open(link.url), steps: [...steps, { link: kind, position }] });
+        queue.push({ page: await visit.open(link.url), steps: [...steps, { link: kind, label, position }] });
       }
     }
   }

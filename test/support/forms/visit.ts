@@ -5,7 +5,7 @@ import { bodyOf, type Field, type Form, type Link, type SitePage, withoutIds } f
 /** One move of a user. It has no ids, so that it can be repeated after the site's data was reset. */
 export type Step =
   | { readonly start: number }
-  | { readonly link: string; readonly position: number }
+  | { readonly link: string; readonly label: string; readonly position: number }
   | { readonly form: string };
 
 /** The path and query of a link, without ids. */
@@ -43,7 +43,7 @@ export class Visit {
         again = answer.url === form.action ? () => this.send(form) : () => this.open(answer.url);
         page = await this.settled(answer, form);
       } else {
-        const url = 'start' in step ? this.urls[step.start]! : linkOn(page, step.link, step.position).url;
+        const url = 'start' in step ? this.urls[step.start]! : linkOn(page, step).url;
         again = () => this.open(url);
         page = await again();
       }
@@ -81,8 +81,10 @@ export function formOn(page: SitePage, name: string): Form {
   return form;
 }
 
-function linkOn(page: SitePage, kind: string, position: number): Link {
-  const link = page.links.filter((each) => kindOf(each) === kind)[position];
+/** Finds the link again: by its label if the rows of a list have changed places, or else by its position. */
+function linkOn(page: SitePage, { link: kind, label, position }: Extract<Step, { link: string }>): Link {
+  const links = page.links.filter((each) => kindOf(each) === kind);
+  const link = [links[position], ...links].find((each) => each && withoutIds(each.label) === label) ?? links[position];
   if (!link) throw new Error(`After a new start, ${page.url.href} lacks a link to ${kind}: ${page.text}`);
   return link;
 }
