@@ -29,6 +29,7 @@ export function accountServiceModules({
   operatorToken,
   email,
   shop,
+  outboundHttp,
 }: Configuration): NonNullable<ModuleMetadata['imports']> {
   // The mailer's type for its defaults lacks the fields of a message.
   const mailDefaults: object = { from: email?.from ?? defaultSender };
@@ -38,7 +39,7 @@ export function accountServiceModules({
       new PublicPages(publicUrl, operatorToken !== undefined),
     ),
     // Only the shop uses `EmailQueue`, which sends through a mailer.
-    ...(shop ? [MailerModule.forRoot({ transport: shop.mailbox.url, defaults: mailDefaults })] : []),
+    ...(shop ? [MailerModule.forRoot({ transport: shop.mail.url, defaults: mailDefaults })] : []),
     EmailModule.forRoot({
       from: defaultSender,
       ...email,
@@ -53,13 +54,22 @@ export function accountServiceModules({
     RecoveryModule,
     MailModule,
     AnnouncementsModule,
-    OidcModule.forRoot(new Issuer(issuerUrl(publicUrl), new SigningKeys(secrets.signingKeys))),
+    OidcModule.forRoot(
+      new Issuer(
+        issuerName(publicUrl, Boolean(outboundHttp?.testMode)),
+        publicUrl,
+        new SigningKeys(secrets.signingKeys),
+      ),
+    ),
     PagesModule.forRoot({ hasShop: shop !== undefined }),
   ];
 }
 
 /**
- * Returns the issuer of OpenID tokens. It must be an https URL, even in development, where nothing is served there. It
- * only appears in tokens.
+ * Returns the issuer of OpenID tokens, which is the public URL. Back-channel logout accepts an http issuer only on this
+ * machine and in test mode, as with the shop. Any other server without TLS is named with https.
  */
-const issuerUrl = (publicUrl: string): string => publicUrl.replace(/^http:/, 'https:');
+function issuerName(publicUrl: string, isTestMode: boolean): string {
+  const isLocal = ['localhost', '127.0.0.1', '[::1]'].includes(new URL(publicUrl).hostname);
+  return isTestMode && isLocal ? publicUrl : publicUrl.replace(/^http:/, 'https:');
+}

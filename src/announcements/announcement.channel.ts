@@ -30,10 +30,12 @@ interface MessageRow {
   readonly subject: string;
   readonly text: string;
   readonly essential: boolean;
-  /** The account's handle. This and the next three columns are null if the account was deleted. */
+  /** The account's handle. This and the next four columns are null if the account was deleted. */
   readonly handle: string;
   /** The account's primary address. */
   readonly email: string | null;
+  /** The announcement's entry in the account's inbox. */
+  readonly notificationId: string;
   /** Whether the account is active and has the announcement in its inbox. */
   readonly recipient: boolean | null;
   /** Whether the account wants announcements by email. */
@@ -78,7 +80,7 @@ export class AnnouncementChannel extends EmailChannel<AnnouncementPayload, Annou
     if (!row.essential && !row.wanted) return skipped('opted_out');
     if (row.email === null) return skipped('no_address');
     const { handle, subject, text } = row;
-    const content = { handle, subject, text, inbox: this.pages.inbox() };
+    const content = { handle, subject, text, inbox: this.pages.notification(row.notificationId) };
     const to = emailAddress(row.email);
     if (row.essential) return email(announcement, to, content);
     const token = await this.unsubscribeToken(accountId, row.links);

@@ -32,7 +32,7 @@ SELECT 'account ' || n.account_id || ', announcement ' || n.announcement_id AS d
  * account
  */
 export const messageSql = `
-SELECT an.subject, an.text, an.essential, a.handle, ad.email,
+SELECT an.subject, an.text, an.essential, a.handle, ad.email, n.id AS "notificationId",
        a.status = 'active' AND n.id IS NOT NULL AS recipient, a.announcements_by_email AS wanted,
        ARRAY (SELECT token_digest FROM unsubscribe_links WHERE account_id = a.id ORDER BY 1) AS links
   FROM announcements an

@@ -7,6 +7,11 @@ import { InboxService } from '../notifications/inbox.service';
 import { ErrorPageFilter } from '../pages/error-page.filter';
 import { HtmlPage, page, resultPage } from '../pages/page';
 
+const unsubscribedPage = resultPage(
+  'You are unsubscribed',
+  'Announcements still appear in your inbox. You can subscribe again in your account.',
+);
+
 /**
  * One-click unsubscribe (RFC 8058): mail clients send a POST, without cookies or confirmation. GET only shows a button,
  * since link scanners open every link in an email.
@@ -23,10 +28,13 @@ export class UnsubscribeController {
 
   @Get(':token')
   @HtmlPage()
-  @ApiOkResponse({ description: 'A page with a button. This request changes nothing.' })
+  @ApiOkResponse({
+    description: 'A page with a button, or a notice if the account has unsubscribed. This request changes nothing.',
+  })
   @ApiNotFoundResponse({ description: 'The link is invalid.' })
   async show(@Param('token') token: string): Promise<string> {
-    await this.accountIdForToken(token);
+    const accountId = await this.accountIdForToken(token);
+    if (!(await this.inbox.wantsAnnouncementsByEmail(accountId))) return unsubscribedPage;
     return page(
       'Announcements by email',
       html`<p>Announcements will still appear in your inbox.</p>
@@ -42,10 +50,7 @@ export class UnsubscribeController {
   async unsubscribe(@Param('token') token: string): Promise<string> {
     const accountId = await this.accountIdForToken(token);
     await this.inbox.setAnnouncementsByEmail(accountId, false);
-    return resultPage(
-      'You are unsubscribed',
-      'Announcements still appear in your inbox. You can subscribe again in your account.',
-    );
+    return unsubscribedPage;
   }
 
   /**

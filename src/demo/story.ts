@@ -33,6 +33,7 @@ export class Story {
   private readonly rolledBack: string[] = [];
   private readonly addresses: string[] = [];
   private readonly answered: Answered[] = [];
+  private readonly emailed: string[] = [];
   private leaseLost = 0;
 
   constructor(
@@ -40,6 +41,7 @@ export class Story {
     private readonly print: (text: string) => void,
   ) {
     environment.receivers.partners.onAnswer((arrival, status) => void this.answered.push({ ...arrival, status }));
+    environment.receivers.mail.onMail((to) => void this.emailed.push(to));
   }
 
   async run(): Promise<Facts> {
@@ -47,17 +49,14 @@ export class Story {
     await this.killWhileSending();
     const replica = await this.freezePastLease();
     await this.importWhilePartnersFail(replica);
-    const { mailbox } = this.environment.receivers;
     const deliveries = await this.environment.deliveries();
-    // Read all emails, because the email of a killed or frozen worker can arrive twice.
-    const emails = await mailbox.latest(mailbox.received);
     return {
       committed: this.committed,
       rolledBack: this.rolledBack,
       deliveries,
       answered: this.answered,
       addresses: this.addresses,
-      emailed: emails.map(({ to }) => to),
+      emailed: this.emailed,
       leaseLost: this.leaseLost,
     };
   }

@@ -9,7 +9,6 @@ export class PublicPages {
 
   verification = (token: string): string => `${this.baseUrl}/verify?token=${token}`;
   recovery = (token: string): string => `${this.baseUrl}/recover?token=${token}`;
-  inbox = (): string => `${this.baseUrl}/inbox`;
   notification = (id: string): string => `${this.baseUrl}/inbox/${id}`;
   undo = (recoveryId: string): string => `${this.baseUrl}/recoveries/${recoveryId}/undo`;
   unsubscribe = (token: string): string => `${this.baseUrl}/unsubscribe/${token}`;

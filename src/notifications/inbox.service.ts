@@ -43,6 +43,11 @@ export class InboxService {
     return toInboxEntry(row);
   }
 
+  async wantsAnnouncementsByEmail(accountId: string): Promise<boolean> {
+    const sql = 'SELECT FROM accounts WHERE id = $1 AND announcements_by_email';
+    return (await this.dataSource.query<unknown[]>(sql, [accountId])).length > 0;
+  }
+
   async setAnnouncementsByEmail(accountId: string, isWanted: boolean): Promise<void> {
     await this.dataSource.query('UPDATE accounts SET announcements_by_email = $2 WHERE id = $1', [accountId, isWanted]);
   }

@@ -18,12 +18,12 @@ export class DiscoveryController {
   @Get('openid-configuration')
   @ApiOkResponse({ description: 'The discovery document for clients.' })
   configuration(): Record<string, unknown> {
-    const { name, keys } = this.issuer;
+    const { name, url, keys } = this.issuer;
     return {
       issuer: name,
-      authorization_endpoint: `${name}/oidc/authorize`,
-      token_endpoint: `${name}/oidc/token`,
-      jwks_uri: `${name}/.well-known/jwks.json`,
+      authorization_endpoint: `${url}/oidc/authorize`,
+      token_endpoint: `${url}/oidc/token`,
+      jwks_uri: `${url}/.well-known/jwks.json`,
       response_types_supported: ['code'],
       subject_types_supported: ['public'],
       id_token_signing_alg_values_supported: [keys.current.alg],

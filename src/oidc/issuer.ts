@@ -10,9 +10,13 @@ export interface TokenSubject {
 
 /** The application as an OpenID provider. */
 export class Issuer {
-  /** @param name the `iss` of all signed tokens */
+  /**
+   * @param name the `iss` of all signed tokens
+   * @param url the public URL of the provider's endpoints
+   */
   constructor(
     readonly name: string,
+    readonly url: string,
     readonly keys: SigningKeys,
   ) {}
 

@@ -8,7 +8,7 @@ main, .top { max-width: 66rem }
 main { padding-top: 2rem }
 @media (max-width: 48rem) {
   .top .site { display: none }
-  .top { justify-content: space-between }
+  .top { flex-wrap: wrap; justify-content: space-between; gap: 0 .5rem }
 }
 `;
 
@@ -21,7 +21,8 @@ main > p, .narrow { max-width: 40rem }
 .rows > li + li { margin-top: .85rem; padding-top: .85rem; border-top: 1px solid var(--border) }
 .rows > li > header { display: flex; align-items: baseline; justify-content: space-between; gap: .75rem }
 .rows p { margin: .25rem 0 0 }
-.rows form { margin-top: .6rem }
+.rows form { margin-top: .6rem; align-items: end }
+.rows .field { flex: 1 1 12rem }
 summary { cursor: pointer }
 .visit { align-items: start }
 /* In one column, the emails come first, so that a new one is in view. */

@@ -12,6 +12,9 @@ export const pageHeaders = {
 export const HtmlPage = (): MethodDecorator =>
   applyDecorators(...Object.entries(pageHeaders).map(([name, value]) => Header(name, value)));
 
+/** The path of the script that all pages load. */
+export const commonScript = '/page.js';
+
 /** Renders a page of the account service. */
 export const page = (title: string, content: HtmlValue, head?: Html): string =>
   renderHtmlDocument({
@@ -19,6 +22,7 @@ export const page = (title: string, content: HtmlValue, head?: Html): string =>
     site: 'nest-deliveries',
     styles: ['/page.css'],
     icon: 'data:,',
+    script: commonScript,
     head,
     body: html`
       <header class="top">

@@ -2,7 +2,7 @@ import { ForbiddenException, Injectable, NotFoundException } from '@nestjs/commo
 import { DeliveryRecorder } from 'nest-deliveries';
 import type { EmailAddress } from 'nest-deliveries/email';
 import { randomUUID } from 'node:crypto';
-import type { EntityManager } from 'typeorm';
+import { DataSource, type EntityManager } from 'typeorm';
 import { accountEvent } from '../accounts/account-event';
 import { LinkTokens, tokenDigest } from '../links/link-tokens';
 import { Notifier } from '../notifications/notifier';
@@ -17,6 +17,19 @@ export interface CompletedRecovery {
   readonly passkey?: string;
 }
 
+/** What has become of a recovery link. A used one has added `passkey`, or else removed all passkeys. */
+export type RecoveryLink =
+  | { readonly state: 'open' | 'undone' | 'invalid' }
+  | { readonly state: 'used'; readonly passkey: string | undefined };
+
+/** Reads the recovery with the token digest $1. Its notification still names the passkey after that was removed. */
+const linkSql = `
+SELECT CASE WHEN r.undone_at IS NOT NULL THEN 'undone' WHEN r.used_at IS NOT NULL THEN 'used'
+            WHEN r.cancelled_at IS NULL AND r.expires_at > now() THEN 'open' ELSE 'invalid' END AS state,
+       (SELECT data->>'passkey' FROM notifications
+         WHERE account_id = a.id AND kind = 'recovered' AND data->>'recoveryId' = r.id::text) AS passkey
+  FROM recoveries r JOIN accounts a ON a.id = r.account_id WHERE r.token_digest = $1 AND a.status = 'active'`;
+
 interface OpenRecovery {
   readonly id: string;
   readonly accountId: string;
@@ -30,6 +43,7 @@ export class RecoveryService {
     private readonly notifier: Notifier,
     private readonly tokens: LinkTokens,
     private readonly sessions: SessionsService,
+    private readonly dataSource: DataSource,
   ) {}
 
   /**
@@ -71,6 +85,15 @@ export class RecoveryService {
       );
       if (cancelled === 0) throw new NotFoundException('You have no open recovery with this id.');
     });
+  }
+
+  /** Returns the state of a link, without using it. */
+  async findLink(token: string): Promise<RecoveryLink> {
+    const [link] = await this.dataSource.query<{ state: RecoveryLink['state']; passkey: string | null }[]>(linkSql, [
+      tokenDigest(token),
+    ]);
+    if (link?.state === 'used') return { state: 'used', passkey: link.passkey ?? undefined };
+    return { state: link?.state ?? 'invalid' };
   }
 
   /**

@@ -54,13 +54,13 @@ export class SessionsService {
     tx: EntityManager,
     accountId: string,
     passkeyId: string | null = null,
+    token: string = randomBytes(32).toString('base64url'),
   ): Promise<BegunSession | undefined> {
     const [active] = await tx.query<unknown[]>(
       `SELECT id FROM accounts WHERE id = $1 AND status = 'active' FOR SHARE`,
       [accountId],
     );
     if (!active) return undefined;
-    const token = randomBytes(32).toString('base64url');
     // A separate statement, so that it sees changes committed while waiting for the lock.
     const [row] = await tx.query<{ id: string }[]>(
       `INSERT INTO sessions (account_id, token_digest, passkey_id, expires_at)

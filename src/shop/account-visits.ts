@@ -39,8 +39,9 @@ export class AccountVisits {
     tx: EntityManager,
     accountId: string,
     passkeyId: string | null = null,
+    token?: string,
   ): Promise<BegunSession | undefined> {
-    const session = await this.sessions.begin(tx, accountId, passkeyId);
+    const session = await this.sessions.begin(tx, accountId, passkeyId, token);
     if (!session) return undefined;
     await tx.query('INSERT INTO oidc_session_clients (session_id, client_id) SELECT $1, unnest($2::text[])', [
       session.sessionId,

@@ -1,7 +1,7 @@
 import { type EmailAddress, emailAddress } from 'nest-deliveries/email';
 
 /** The domain of the simulated customers' addresses. */
-export const customerDomain = 'customers.example';
+const customerDomain = 'customers.example';
 
 export const customerAddress = (handle: string): EmailAddress => emailAddress(`${handle}@${customerDomain}`);
 

@@ -1,5 +1,10 @@
-import { renderHtmlDocument, html, type Html } from '../../libs/pages/src';
+import type { DeliverySummary } from 'nest-deliveries';
+import { badge, html, type Html } from '../../libs/pages/src';
+import { shopDocument } from './document';
 import type { ExportJob } from './order-export';
+import { onceField } from './sent-forms';
+
+export const exportPath = (eventId: string): string => `/shop/exports/${encodeURIComponent(eventId)}`;
 
 interface ExportView {
   /** The URL path of the export's page. */
@@ -19,7 +24,8 @@ function statusText({ status, state, error, output, payload }: ExportJob): strin
 function renderButtons({ path, job: { id, status } }: ExportView): Html {
   return html`${status === 'succeeded' && html`<a class="button key" href="${path}/orders.jsonl">Download</a>`}
     ${status === 'pending' ? html`<button class="danger" formaction="${path}/cancel">Cancel</button>` : html`<button>Export again</button>`}
-    <a class="button" href="/admin/deliveries/messages/${id}">See it in the dashboard</a>`;
+    <a class="button" href="/admin/deliveries/messages/${id}">See it in the dashboard</a>
+    <a class="button" href="/shop/exports">All exports</a>`;
 }
 
 /** Returns the JSON with which an open page updates its progress bar, text and buttons. */
@@ -30,36 +36,43 @@ export const exportUpdate = (view: ExportView): object => ({
   buttons: String(renderButtons(view)),
 });
 
-/** Renders the page of an export, or without an argument the page that starts one. */
-export function exportPage(view?: ExportView): string {
-  const isPending = view?.job.status === 'pending';
-  return renderHtmlDocument({
+const introduction = html`<h1>Export all orders</h1>
+  <p class="dim">
+    A handler writes the file in parts, and reports its progress with <code>setOutput</code>. This page reads it with
+    <code>waitFor</code>. If the shop crashes, the export continues at its last part after the next start.
+  </p>`;
+
+const exportForm = (buttons: Html): Html =>
+  html`<form method="post" action="/shop/exports">${onceField()}<div class="buttons" id="buttons">${buttons}</div></form>`;
+
+/** Renders the page of one export. */
+export const exportPage = (view: ExportView): string =>
+  shopDocument({
     title: 'Export',
-    site: 'nest-deliveries',
-    styles: ['/shop/page.css'],
-    icon: 'data:,',
-    ...(isPending && {
-      script: '/shop/exports/page.js',
-      head: html`<noscript><meta http-equiv="refresh" content="2" /></noscript>`,
-    }),
-    body: html`
-      <header class="top"><b>Export</b> <a href="/">Shop</a> <a href="/admin/deliveries">Dashboard</a></header>
-      <main id="content">
-        <h1>Export all orders</h1>
-        <p class="dim">
-          A handler writes the file in parts, and reports its progress with <code>setOutput</code>. This page reads it with
-          <code>waitFor</code>. If the shop crashes, the export continues at its last part after the next start.
-        </p>
-        ${
-          view &&
-          html`<progress id="progress" value="${view.job.output?.percent ?? 0}" max="100" aria-label="Progress"></progress>
-            <p id="text">${statusText(view.job)}</p>`
-        }
-        <form class="buttons" method="post" action="/shop/exports" id="buttons">
-          ${view ? renderButtons(view) : html`<button class="key">Start the export</button>`}
-        </form>
-      </main>
-    `,
+    ...(view.job.status === 'pending' && { live: { script: '/shop/exports/page.js', reloadSeconds: 2 } }),
+    content: html`${introduction}
+      <progress id="progress" value="${view.job.output?.percent ?? 0}" max="100" aria-label="Progress"></progress>
+      <p id="text">${statusText(view.job)}</p>
+      ${exportForm(renderButtons(view))}`,
+  });
+
+const statusBadges = {
+  pending: badge('info', 'Not finished'),
+  succeeded: badge('good', 'Finished'),
+  failed: badge('bad', 'Failed'),
+  cancelled: badge('plain', 'Cancelled'),
+} as const;
+
+/** Renders the page that starts an export, and lists the newest ones. */
+export function exportsPage(exports: readonly DeliverySummary[]): string {
+  const rows = exports.map(({ eventId, createdAt, status }) => {
+    const time = createdAt.toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' });
+    return html`<li><a href="${exportPath(eventId)}">Export of ${time}</a> ${statusBadges[status]}</li>`;
+  });
+  return shopDocument({
+    title: 'Exports',
+    content: html`${introduction} ${exportForm(html`<button class="key">Start the export</button>`)}
+    ${rows.length > 0 && html`<section id="exports"><h2>The newest exports</h2><ol>${rows}</ol></section>`}`,
   });
 }
 

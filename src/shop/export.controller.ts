@@ -1,4 +1,5 @@
 import {
+  Body,
   Controller,
   Get,
   Header,
@@ -7,13 +8,17 @@ import {
   Post,
   Redirect,
   StreamableFile,
+  UseFilters,
   UseGuards,
 } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
 import { DeliveryNotFoundError, DeliveryStateError } from 'nest-deliveries';
+import { ErrorPageFilter } from '../pages/error-page.filter';
+import { HtmlPage } from '../pages/page';
 import { ExportFiles } from './export-files';
-import { exportPage, exportScript, exportUpdate } from './export-page';
+import { exportPage, exportPath, exportScript, exportsPage, exportUpdate } from './export-page';
 import { type ExportJob, OrderExport } from './order-export';
+import { type FormFields, requiredOnce, SentForms } from './sent-forms';
 import { ThisMachineGuard } from './this-machine.guard';
 
 /** How long a status request waits for the end of the export before it returns the progress. */
@@ -22,17 +27,19 @@ const longPollMs = 400;
 /** Starts an export, and shows its progress. The shop has no users, so it checks no owner. */
 @ApiExcludeController()
 @UseGuards(ThisMachineGuard)
+@UseFilters(ErrorPageFilter)
 @Controller('shop/exports')
 export class ExportController {
   constructor(
     private readonly exports: OrderExport,
     private readonly files: ExportFiles,
+    private readonly forms: SentForms,
   ) {}
 
   @Get()
-  @Header('content-type', 'text/html; charset=utf-8')
-  introduce(): string {
-    return exportPage();
+  @HtmlPage()
+  async list(): Promise<string> {
+    return exportsPage(await this.exports.latest());
   }
 
   @Get('page.js')
@@ -43,12 +50,13 @@ export class ExportController {
 
   @Post()
   @Redirect('', 303)
-  async start(): Promise<{ url: string }> {
-    return { url: exportPath(await this.exports.start()) };
+  async start(@Body() form: FormFields = {}): Promise<{ url: string }> {
+    const eventId = await this.forms.once(['export', requiredOnce(form)], () => this.exports.start());
+    return { url: exportPath(eventId) };
   }
 
   @Get(':id')
-  @Header('content-type', 'text/html; charset=utf-8')
+  @HtmlPage()
   async show(@Param('id') id: string): Promise<string> {
     return exportPage({ path: exportPath(id), job: await this.find(id) });
   }
@@ -81,5 +89,3 @@ export class ExportController {
     });
   }
 }
-
-const exportPath = (id: string): string => `/shop/exports/${encodeURIComponent(id)}`;

@@ -1,9 +1,7 @@
-import { Injectable, type OnApplicationBootstrap } from '@nestjs/common';
+import { Injectable } from '@nestjs/common';
 import { catchError, defer, EMPTY, Observable, repeat, share, timer } from 'rxjs';
 import { DataSource } from 'typeorm';
 import { DeliveryOperations, type Situation } from 'nest-deliveries';
-import { Mailbox } from './mailbox';
-import { ShopSetup } from './shop-setup';
 import { ShopSettings } from './settings';
 import { Shop, type RecentOrder } from './shop.service';
 import { StoreServers } from './store-servers';
@@ -31,14 +29,16 @@ export interface ShopState {
   readonly receivers: readonly Receiver[];
   /** The number of orders that the main button places. */
   readonly rush: number;
-  /** The number of an order that got no invoice. */
+  /** The number of orders of a rush that are not placed yet. */
+  readonly unplaced: number;
+  /** The number of the oldest order whose invoice has failed. */
   readonly complaint: number | undefined;
 }
 
 /** Provides the state that the shop's page shows. It is read only while a page is open, once for all open pages. */
 @Injectable()
-export class LiveShopState implements OnApplicationBootstrap {
-  private readonly counts = new Map(receiverNames.map((name) => [name, { arrived: 0, failed: 0 }]));
+export class LiveShopState {
+  private readonly failedAttempts = new Map<Receiver['name'], number>();
 
   /** Emits the state periodically while there is a subscriber. */
   readonly states: Observable<ShopState> = new Observable<ShopState>((subscriber) => {
@@ -62,50 +62,36 @@ export class LiveShopState implements OnApplicationBootstrap {
   }).pipe(share());
 
   constructor(
-    private readonly setup: ShopSetup,
     private readonly operations: DeliveryOperations,
     private readonly shop: Shop,
     private readonly dataSource: DataSource,
     private readonly servers: StoreServers,
-    private readonly mailbox: Mailbox,
     private readonly settings: ShopSettings,
   ) {
     servers.onAnswer((tenant, status) => {
-      const count = this.countsFor(receiverName({ channel: 'webhooks', tenant }));
-      if (status === 200) count.arrived += 1;
-      else count.failed += 1;
+      const name = receiverName({ channel: 'webhooks', tenant });
+      if (status !== 200) this.failedAttempts.set(name, (this.failedAttempts.get(name) ?? 0) + 1);
     });
-  }
-
-  async onApplicationBootstrap(): Promise<void> {
-    await this.setup.ensureReady();
-    const today = new Date(new Date().setHours(0, 0, 0, 0));
-    for (const row of await this.dataSource.query<DeliveryCountRow[]>(arrivedSql, [today])) {
-      this.countsFor(receiverName(row)).arrived += row.count;
-    }
   }
 
   async read(): Promise<ShopState> {
-    const [situation, orders, waiting] = await Promise.all([
+    const today = new Date(new Date().setHours(0, 0, 0, 0));
+    const [situation, orders, waiting, arrived, [{ batches, complaint }]] = await Promise.all([
       this.operations.situation(),
       this.shop.latest(6),
       this.dataSource.query<DeliveryCountRow[]>(waitingSql),
+      this.dataSource.query<DeliveryCountRow[]>(arrivedSql, [today]),
+      this.dataSource.query<[{ batches: number; complaint: number | null }]>(handlersSql),
     ]);
-    const receivers = receiverNames.map((name) => {
-      const { arrived, failed } = this.countsFor(name);
-      return {
-        name,
-        waiting: waiting.reduce((sum, row) => sum + (receiverName(row) === name ? row.count : 0), 0),
-        arrived: arrived + (name === 'Customers' ? this.mailbox.received : 0),
-        failed,
-        isDown: this.servers.isDown(name.toLowerCase()),
-      };
-    });
-    return { situation, orders, receivers, rush: this.settings.load.rush, complaint: this.shop.complaint };
-  }
-
-  private countsFor(name: Receiver['name']): { arrived: number; failed: number } {
-    return this.counts.get(name)!;
+    const receivers = receiverNames.map((name) => ({
+      name,
+      waiting: sumFor(name, waiting),
+      arrived: sumFor(name, arrived),
+      failed: this.failedAttempts.get(name) ?? 0,
+      isDown: this.servers.isDown(name.toLowerCase()),
+    }));
+    const { rush, batchSize } = this.settings.load;
+    return { situation, orders, receivers, rush, unplaced: batches * batchSize, complaint: complaint ?? undefined };
   }
 }
 
@@ -117,11 +103,21 @@ interface DeliveryCountRow {
 
 /** Returns the row of the page under which the deliveries of a channel and a tenant are counted. */
 const receiverName = ({ channel, tenant }: Omit<DeliveryCountRow, 'count'>): Receiver['name'] =>
-  channel === 'email' ? 'Customers' : (storeNames.find((name) => tenantOf(name) === tenant) ?? 'Others');
+  channel !== 'webhooks' ? 'Customers' : (storeNames.find((name) => tenantOf(name) === tenant) ?? 'Others');
+
+const sumFor = (name: Receiver['name'], rows: readonly DeliveryCountRow[]): number =>
+  rows.reduce((sum, row) => sum + (receiverName(row) === name ? row.count : 0), 0);
 
 const countSql = (condition: string): string => `
 SELECT channel, tenant, count(*)::integer AS count FROM deliveries.deliveries
- WHERE channel IN ('webhooks', 'email') AND ${condition} GROUP BY channel, tenant`;
+ WHERE channel IN ('webhooks', 'email', 'announcement') AND ${condition} GROUP BY channel, tenant`;
 
 const waitingSql = countSql(`status = 'pending'`);
 const arrivedSql = countSql(`status = 'succeeded' AND settled_at >= $1`);
+
+/** Counts the batches of a rush that wait, and finds the oldest order whose invoice has failed. */
+const handlersSql = `
+SELECT (SELECT count(*)::integer FROM deliveries.deliveries
+         WHERE channel = 'handlers' AND lane = 'rush' AND status = 'pending') AS batches,
+       (SELECT min((e.payload->>'number')::integer) FROM deliveries.deliveries d JOIN deliveries.events e ON e.id = d.event_id
+         WHERE d.channel = 'handlers' AND d.lane = 'invoice' AND d.status = 'failed') AS complaint`;

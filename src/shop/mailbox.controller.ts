@@ -1,32 +1,40 @@
-import { Controller, Get, Header, NotFoundException, Param, ParseIntPipe, UseGuards } from '@nestjs/common';
+import { Controller, Get, NotFoundException, Param, Query, Res, UseFilters, UseGuards } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
+import type { ServerResponse } from 'node:http';
+import { ErrorPageFilter } from '../pages/error-page.filter';
+import { HtmlPage } from '../pages/page';
+import { formNumber, formText } from './form-values';
 import { mailPage } from './mail-page';
 import { Mailbox } from './mailbox';
 import { ThisMachineGuard } from './this-machine.guard';
 
+const emailPolicy =
+  "default-src 'none'; style-src 'unsafe-inline'; sandbox allow-popups allow-top-navigation-by-user-activation";
+
 /** Shows the emails that customers received. */
 @ApiExcludeController()
 @UseGuards(ThisMachineGuard)
+@UseFilters(ErrorPageFilter)
 @Controller('shop/mail')
 export class MailboxController {
   constructor(private readonly mailbox: Mailbox) {}
 
   @Get()
-  @Header('content-type', 'text/html; charset=utf-8')
-  async list(): Promise<string> {
-    return mailPage(await this.mailbox.latest(50));
+  @HtmlPage()
+  async list(@Query('q') query: unknown, @Query('before') before: unknown): Promise<string> {
+    const search = formText(query);
+    return mailPage(search, await this.mailbox.search(search, formNumber(before)));
   }
 
   /** Serves an email as a separate page, on which no scripts can run. */
   @Get(':number')
-  @Header('content-type', 'text/html; charset=utf-8')
-  @Header(
-    'content-security-policy',
-    "default-src 'none'; style-src 'unsafe-inline'; sandbox allow-popups allow-top-navigation-by-user-activation",
-  )
-  async show(@Param('number', ParseIntPipe) number: number): Promise<string> {
-    const mail = await this.mailbox.find(number);
-    if (!mail) throw new NotFoundException('This email is no longer kept. The mailbox has only the newest ones.');
-    return mail.html;
+  @HtmlPage()
+  async show(@Param('number') value: string, @Res({ passthrough: true }) response: ServerResponse): Promise<string> {
+    const number = formNumber(value);
+    const html = number === undefined ? undefined : await this.mailbox.read(number);
+    if (html === undefined) throw new NotFoundException('There is no such email. The mailbox keeps them for a week.');
+    // Only now, because the page of an error needs its style sheet.
+    response.setHeader('content-security-policy', emailPolicy);
+    return html;
   }
 }

@@ -4,6 +4,7 @@ import {
   DeliveryHandler,
   DeliveryOperations,
   DeliveryRecorder,
+  type DeliverySummary,
   type Handling,
   type JobStatus,
   type PayloadOf,
@@ -29,6 +30,8 @@ export type ExportJob = JobStatus<ExportProgress, PayloadOf<typeof exportRequest
 /** The export is slow on purpose, so that there is time to watch it and to cancel it. */
 const pace = { parts: 25, pauseMs: 400 };
 
+const maxListedExports = 20;
+
 /** Exports all orders as JSON Lines. It has no table: its progress and its position are the handler's output. */
 @Injectable()
 export class OrderExport {
@@ -44,12 +47,19 @@ export class OrderExport {
    *
    * @returns the id of the event
    */
-  async start(): Promise<string> {
-    const [orders] = await this.dataSource.query<[PayloadOf<typeof exportRequested>]>(
-      'SELECT coalesce(max(number), 0) AS "lastOrder", count(*)::integer AS total FROM orders',
-    );
-    const { eventId } = await this.recorder.emit(exportRequested(orders));
-    return eventId;
+  start(): Promise<string> {
+    return this.recorder.transaction(async (tx) => {
+      const [orders] = await tx.query<[PayloadOf<typeof exportRequested>]>(
+        'SELECT coalesce(max(number), 0) AS "lastOrder", count(*)::integer AS total FROM orders',
+      );
+      const { eventId } = await this.recorder.record(tx, exportRequested(orders));
+      return eventId;
+    });
+  }
+
+  /** Returns the newest exports. The queue deletes each one after its retention. */
+  async latest(): Promise<readonly DeliverySummary[]> {
+    return (await this.operations.list({ handler: 'order-export', limit: maxListedExports })).deliveries;
   }
 
   /**

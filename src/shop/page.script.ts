@@ -42,12 +42,4 @@ function launch(name, count, outcome) {
     flight.onfinish = () => dot.remove();
   }
 }
-
-// The buttons work without this script, too. With it, the page stays where it is.
-addEventListener('submit', (event) => {
-  event.preventDefault();
-  const { target, submitter } = event;
-  const body = new URLSearchParams(new FormData(target, submitter));
-  fetch(submitter.getAttribute('formaction') ?? target.action, { method: 'POST', body, redirect: 'manual' });
-});
 `;

@@ -3,7 +3,7 @@ import { frameStyle } from '../pages/page.style';
 /** The style sheet of the shop's pages. */
 export const style = `${frameStyle}
 h1 { margin-bottom: .25rem }
-#acts { margin-top: 1rem }
+#acts, #buttons { margin-top: 1rem }
 #complaint { min-height: 1.5em; padding-left: .75rem; border-left: 3px solid var(--border) }
 #situation b { font-size: 1.1rem }
 #situation .bad { color: var(--bad) }
@@ -14,7 +14,13 @@ section { margin: 0; padding: 0; border: 0 }
 ol { list-style: none; margin: 0; padding: 0 }
 li { display: flex; gap: .75rem; align-items: baseline; justify-content: space-between; padding: .45rem 0; border-top: 1px solid var(--border) }
 li > :first-child { overflow: hidden; text-overflow: ellipsis; white-space: nowrap }
-li a { font-size: .85rem }
+.wrapping li { flex-wrap: wrap; gap: 0 .75rem }
+.wrapping li > * { white-space: normal; overflow-wrap: anywhere }
+#orders a { font-size: .85rem }
+.split { display: flex; justify-content: space-between; gap: .75rem }
+.search { display: flex; align-items: end; gap: .5rem; max-width: 30rem; margin-top: 1rem }
+.search .field { flex: 1 }
+#exports { margin-top: 2rem; max-width: 40rem }
 .receiver small { color: var(--dim) }
 .heads, .lane { display: grid; grid-template-columns: 1fr 13rem; column-gap: 1rem }
 .lane { align-items: center; min-height: 3.9rem; border-top: 1px solid var(--border) }

@@ -1,20 +1,24 @@
 import { explain, type Line, type Situation } from 'nest-deliveries';
-import { renderHtmlDocument, html, type Html } from '../../libs/pages/src';
+import { html, type Html } from '../../libs/pages/src';
 import { orderSubject } from '../webhooks/event-types';
+import { shopDocument } from './document';
 import type { Receiver, ShopState } from './live';
+import { onceField } from './sent-forms';
 import { featuredStores, smallStores, tenantOf } from './stores';
 
 /** The parts of the page that change, by the id of their element. */
-function renderLiveParts({ situation, orders, receivers, rush, complaint }: ShopState): Record<string, Html> {
+function renderLiveParts({ situation, orders, receivers, rush, unplaced, complaint }: ShopState): Record<string, Html> {
   const parts: Record<string, Html> = {
     situation: renderSituation(situation),
     acts: html`
-      <button class="key" formaction="/shop/orders">Place ${formatCount(rush)} orders</button>
+      <button class="key" formaction="/shop/rush">Place ${formatCount(rush)} orders</button>
+      <button formaction="/shop/orders">Place one order</button>
       ${outageButton('Hooli', receivers)} ${outageButton('Acme', receivers)}
       <a class="button" href="/admin/deliveries">Open the dashboard</a>
       <a class="button" href="/shop/exports">Export the orders</a>
       <a class="button" href="/account">Try an account</a>
     `,
+    unplaced: html`${unplaced > 0 && `${formatCount(unplaced)} wait to be placed`}`,
     complaint: html`${
       complaint !== undefined &&
       html`<b>A customer writes:</b> “I paid for order ${orderLink(complaint)}, but never got an invoice.” Click the order to find out why.`
@@ -90,22 +94,20 @@ export function shopUpdate(state: ShopState): object {
   };
 }
 
-export function shopPage(state: ShopState, databaseUrl: string): string {
+/** Renders the notice about the order that the visitor has placed. */
+const placedNotice = (number: number): Html =>
+  html`<p class="notice good" role="status">
+    You placed ${orderSubject({ number })}. See <a href="/admin/deliveries/search?q=${orderSubject({ number })}">its story</a> or
+    <a href="/shop/mail?q=${orderSubject({ number })}">its email</a>.
+  </p>`;
+
+/** @param placed the number of the order that the visitor has just placed */
+export function shopPage(state: ShopState, databaseUrl: string, placed: number | undefined): string {
   const parts = renderLiveParts(state);
-  return renderHtmlDocument({
+  return shopDocument({
     title: 'A shop',
-    site: 'nest-deliveries',
-    styles: ['/shop/page.css'],
-    script: '/shop/page.js',
-    icon: 'data:,',
-    head: html`<noscript><meta http-equiv="refresh" content="3" /></noscript>`,
-    body: html`
-      <header class="top">
-        <b class="site">nest-deliveries</b>
-        <a href="/admin/deliveries">Dashboard</a> <a href="/shop/mail">Mailbox</a> <a href="/shop/webhooks">Webhooks</a>
-        <a href="/api">API</a>
-      </header>
-      <main id="content">
+    live: { script: '/shop/page.js', reloadSeconds: 3 },
+    content: html`
         <h1>A simulated marketplace</h1>
         <p class="dim">
           Each payment arrives as a webhook and starts a handler, which saves the order in one
@@ -114,10 +116,11 @@ export function shopPage(state: ShopState, databaseUrl: string): string {
         </p>
         <div id="situation">${parts.situation}</div>
         <p id="complaint">${parts.complaint}</p>
-        <form class="buttons" method="post" action="/shop/partners" id="acts">${parts.acts}</form>
+        ${placed !== undefined && placedNotice(placed)}
+        <form method="post" action="/shop/partners">${onceField()}<div class="buttons" id="acts">${parts.acts}</div></form>
         <div class="floor">
           <section>
-            <h2>Customers order</h2>
+            <h2 class="split">Customers order <span id="unplaced">${parts.unplaced}</span></h2>
             <ol id="orders">
               ${parts.orders}
             </ol>
@@ -132,11 +135,10 @@ export function shopPage(state: ShopState, databaseUrl: string): string {
         </div>
         <footer class="dim small">
           <p>
-            Press Ctrl-C in the terminal while deliveries are on their way, and start the shop again: they still arrive.
+            Press Ctrl-C in the terminal while orders or deliveries are on their way, and start the shop again: they all arrive.
           </p>
           <p>For <code>psql</code> and <code>npm run deliveries</code>: <code>DATABASE_URL=${databaseUrl}</code></p>
         </footer>
-      </main>
     `,
   });
 }

@@ -33,6 +33,8 @@ export interface PartnerRequest {
 /** How a partner answers. Without an answer, the request stays open until the sender gives up. */
 export type Behaviour = (arrival: PartnerRequest) => Answer | undefined | Promise<Answer | undefined>;
 
+type AnswerListener = (arrival: PartnerRequest, status: number) => Promise<void> | void;
+
 const ok: Answer = { status: 200 };
 const unavailable: Answer = { status: 503 };
 
@@ -72,7 +74,7 @@ export class PartnerServers {
   private readonly down = new Set<PartnerName>();
   private readonly defaultBehaviours = createDefaultBehaviours();
   private readonly overrides = new Map<PartnerName, Behaviour>();
-  private readonly listeners: ((arrival: PartnerRequest, status: number) => void)[] = [];
+  private readonly listeners: AnswerListener[] = [];
 
   private constructor(private readonly server: Server) {}
 
@@ -105,8 +107,8 @@ export class PartnerServers {
     else this.overrides.delete(partner);
   }
 
-  /** Calls the listener for each answered request. */
-  onAnswer(listener: (arrival: PartnerRequest, status: number) => void): void {
+  /** Calls the listener for each request, just before the answer. */
+  onAnswer(listener: AnswerListener): void {
     this.listeners.push(listener);
   }
 
@@ -129,7 +131,7 @@ export class PartnerServers {
     const behaviour = this.overrides.get(partner) ?? this.defaultBehaviours[partner];
     const answer = this.down.has(partner) ? unavailable : await behaviour(arrival);
     if (!answer) return;
-    for (const listener of this.listeners) listener(arrival, answer.status);
+    for (const listener of this.listeners) await listener(arrival, answer.status);
     response.writeHead(answer.status, answer.headers).end();
   }
 }

@@ -4,20 +4,17 @@ import type { DeliveriesOptions } from 'nest-deliveries';
 export interface Load {
   /** The number of orders that the main button places. */
   readonly rush: number;
-  /** How many of the button's orders share a transaction, and how many such transactions run at the same time. */
-  readonly batch: { readonly size: number; readonly parallel: number };
+  /** How many of those orders share a transaction. It divides `rush`. */
+  readonly batchSize: number;
   /** The shortest time between two updates of an open page. */
   readonly refreshMs: number;
-  /** The pause after a batch of orders, as a multiple of its duration. The shop slows down when the database does. */
-  readonly pauseFactor: number;
   readonly deliveries: DeliveriesOptions;
 }
 
 const serverLoad: Load = {
   rush: 1_000,
-  batch: { size: 25, parallel: 4 },
+  batchSize: 25,
   refreshMs: 300,
-  pauseFactor: 0,
   deliveries: {},
 };
 
@@ -27,9 +24,8 @@ const serverLoad: Load = {
  */
 const pgliteLoad: Load = {
   rush: 100,
-  batch: { size: 2, parallel: 1 },
+  batchSize: 2,
   refreshMs: 1_000,
-  pauseFactor: 2,
   deliveries: {
     workers: 1,
     concurrency: 2,

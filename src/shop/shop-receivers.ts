@@ -1,6 +1,6 @@
 import type { EmailOptions } from 'nest-deliveries/email';
 import type { OutboundHttpOptions } from 'nest-deliveries/outbound-http';
-import { Mailbox } from './mailbox';
+import { MailServer } from './mail-server';
 import { PartnerServers } from './partner-servers';
 import { PaymentProvider } from './payment-provider';
 import { StoreServers } from './store-servers';
@@ -15,11 +15,11 @@ export class ShopReceivers {
   private constructor(
     readonly stores: StoreServers,
     readonly partners: PartnerServers,
-    readonly mailbox: Mailbox,
+    readonly mail: MailServer,
   ) {}
 
   static async start(): Promise<ShopReceivers> {
-    return new ShopReceivers(await StoreServers.start(), await PartnerServers.start(), await Mailbox.start());
+    return new ShopReceivers(await StoreServers.start(), await PartnerServers.start(), await MailServer.start());
   }
 
   /** The settings with which an application reaches these receivers, and nothing else. */
@@ -28,7 +28,7 @@ export class ShopReceivers {
     outboundHttp: OutboundHttpOptions;
   } {
     return {
-      email: { url: this.mailbox.url, from: { name: 'The shop', address: 'orders@shop.example' } },
+      email: { url: this.mail.url, from: { name: 'The shop', address: 'orders@shop.example' } },
       outboundHttp: { testMode: true },
     };
   }
@@ -36,6 +36,6 @@ export class ShopReceivers {
   async close(): Promise<void> {
     this.stores.close();
     this.partners.close();
-    await this.mailbox.close();
+    await this.mail.close();
   }
 }

@@ -5,7 +5,7 @@ import { AccountsAdminService } from '../accounts/accounts-admin.service';
 import { type EventTypes, orderEventTypes } from '../webhooks/event-types';
 import { customerAddress, customerNames, customersSql, type Customer } from './customers';
 import { partnerNames, PartnerServers } from './partner-servers';
-import { outagesBefore, SimulatedHistory } from './simulated-history';
+import { type Outage, outagesBefore, SimulatedHistory } from './simulated-history';
 import { insertHistory } from './simulated-history.sql';
 import { ShopSettings } from './settings';
 import { StoreServers } from './store-servers';
@@ -40,6 +40,7 @@ export class ShopSetup {
   private async setUp(): Promise<Customer[]> {
     const customers = await this.registerCustomers();
     await this.registerStores();
+    await this.deleteOldRows();
     await this.dataSource.transaction(async (tx) => {
       await this.updatePartnerUrls(tx);
       const [{ number, at }] = await tx.query<[{ number: number | null; at: Date | null }]>(
@@ -51,11 +52,24 @@ export class ShopSetup {
       const from = Math.max(at?.getTime() ?? 0, now - 24 * hourMs);
       if (now - from < hourMs) return;
       this.settings.reportProgress(at ? 'Filling in the orders since the last visit…' : 'Filling in a day of orders…');
-      const outages = outagesBefore(now);
+      const outages = at ? this.outagesSince(from) : outagesBefore(now);
       const historyInput = { customers, outages, keyring: this.keyring, firstNumber: (number ?? 1_000) + 1 };
       await insertHistory(tx, new SimulatedHistory(from, now, historyInput).rows, from, outages);
     });
     return customers;
+  }
+
+  /** Returns the outages between two visits: the stores that a visitor left broken have stayed so. */
+  private outagesSince(since: number): Outage[] {
+    const brokenTenants = storeNames.map(tenantOf).filter((tenant) => this.stores.isDown(tenant));
+    return brokenTenants.map((tenant) => ({ tenant, since }));
+  }
+
+  /** Deletes the emails, tokens and form keys that are older than a week, which is as long as an undo link works. */
+  private async deleteOldRows(): Promise<void> {
+    for (const table of ['shop_emails', 'shop_logout_tokens', 'shop_forms']) {
+      await this.dataSource.query(`DELETE FROM ${table} WHERE received_at < now() - interval '7 days'`);
+    }
   }
 
   private async registerCustomers(): Promise<Customer[]> {

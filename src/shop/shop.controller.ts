@@ -8,6 +8,7 @@ import {
   Query,
   Redirect,
   Sse,
+  UseFilters,
   UseGuards,
   type MessageEvent,
 } from '@nestjs/common';
@@ -15,32 +16,42 @@ import { ApiExcludeController } from '@nestjs/swagger';
 import { WebhookPortal } from 'nest-deliveries/webhook-portal';
 import { map, type Observable } from 'rxjs';
 import { DataSource } from 'typeorm';
+import { ErrorPageFilter } from '../pages/error-page.filter';
+import { HtmlPage } from '../pages/page';
+import { formNumber } from './form-values';
 import { LiveShopState } from './live';
 import { shopPage, shopUpdate } from './page';
 import { script } from './page.script';
 import { style } from './page.style';
+import { Rush } from './rush';
+import { type FormFields, requiredOnce, SentForms } from './sent-forms';
 import { Shop } from './shop.service';
-import { StoreServers } from './store-servers';
+import { StoreOutages } from './store-outages';
 import { storeEndpoints, tenantOf } from './stores';
 import { ThisMachineGuard } from './this-machine.guard';
 
 /** Serves the shop's page, and handles its buttons. */
 @ApiExcludeController()
 @UseGuards(ThisMachineGuard)
+@UseFilters(ErrorPageFilter)
 @Controller()
 export class ShopController {
   constructor(
     private readonly shop: Shop,
     private readonly live: LiveShopState,
-    private readonly servers: StoreServers,
+    private readonly outages: StoreOutages,
+    private readonly rush: Rush,
+    private readonly forms: SentForms,
     private readonly portal: WebhookPortal,
     private readonly dataSource: DataSource,
   ) {}
 
   @Get()
-  @Header('content-type', 'text/html; charset=utf-8')
-  async show(): Promise<string> {
-    return shopPage(await this.live.read(), (this.dataSource.options as { url: string }).url);
+  @HtmlPage()
+  async show(@Query('placed') value: unknown): Promise<string> {
+    const number = formNumber(value);
+    const placed = number !== undefined && (await this.shop.hasOrder(number)) ? number : undefined;
+    return shopPage(await this.live.read(), (this.dataSource.options as { url: string }).url, placed);
   }
 
   @Sse('shop/live')
@@ -49,16 +60,23 @@ export class ShopController {
   }
 
   @Post('shop/orders')
+  @Redirect('', 303)
+  async placeOrder(@Body() form: FormFields = {}): Promise<{ url: string }> {
+    const number = await this.forms.once(['order', requiredOnce(form)], () => this.shop.placeOrder());
+    return { url: `/?placed=${number}` };
+  }
+
+  @Post('shop/rush')
   @Redirect('/', 303)
-  order(): void {
-    this.shop.rush();
+  async startRush(@Body() form: FormFields = {}): Promise<void> {
+    await this.forms.once(['rush', requiredOnce(form)], (tx) => this.rush.start(tx));
   }
 
   @Post('shop/partners')
   @Redirect('/', 303)
-  async change(@Body() { bringBack, breakDown }: { bringBack?: unknown; breakDown?: unknown } = {}): Promise<void> {
-    if (bringBack === 'Hooli' || bringBack === 'Acme') await this.shop.bringBack(tenantOf(bringBack));
-    if (breakDown === 'Hooli' || breakDown === 'Acme') this.servers.setDown(tenantOf(breakDown), true);
+  async change(@Body() { bringBack, breakDown }: FormFields = {}): Promise<void> {
+    if (bringBack === 'Hooli' || bringBack === 'Acme') await this.outages.bringBack(tenantOf(bringBack));
+    if (breakDown === 'Hooli' || breakDown === 'Acme') await this.outages.breakDown(tenantOf(breakDown));
   }
 
   /** Opens the portal in which a store manages its webhooks. */

@@ -7,6 +7,7 @@ import { OrdersModule } from '../orders/orders.module';
 import { RecoveryModule } from '../recovery/recovery.module';
 import { AccountController } from './account/account.controller';
 import { EmailLinksController } from './account/email-links.controller';
+import { InboxPageController } from './account/inbox-page.controller';
 import { LogoutTokens } from './account/logout-tokens';
 import { Visitors } from './account/visitor';
 import { AccountVisits } from './account-visits';
@@ -17,6 +18,7 @@ import { ExportController } from './export.controller';
 import { InvoiceApologies } from './invoice-apologies';
 import { Invoices } from './invoices';
 import { LiveShopState } from './live';
+import { MailServer } from './mail-server';
 import { Mailbox } from './mailbox';
 import { MailboxController } from './mailbox.controller';
 import { ShopSetup } from './shop-setup';
@@ -24,11 +26,14 @@ import { OrderExport } from './order-export';
 import { PartnerServers } from './partner-servers';
 import { PaymentProvider } from './payment-provider';
 import { Recommendations } from './recommendations';
+import { Rush } from './rush';
+import { SentForms } from './sent-forms';
 import { ShopSettings } from './settings';
 import type { ShopReceivers } from './shop-receivers';
 import { ShopController } from './shop.controller';
 import { Shop } from './shop.service';
 import { StoreNotices } from './store-notices';
+import { StoreOutages } from './store-outages';
 import { StoreServers } from './store-servers';
 
 /**
@@ -38,21 +43,32 @@ import { StoreServers } from './store-servers';
 @Module({})
 export class ShopModule {
   static forRoot(
-    { stores, partners, mailbox, payments }: ShopReceivers,
+    { stores, partners, mail, payments }: ShopReceivers,
     keyring: WebhookKeyring,
     settings: ShopSettings,
   ): DynamicModule {
     return {
       module: ShopModule,
       imports: [AccountsModule, AddressesModule, AnnouncementsModule, OrdersModule, RecoveryModule],
-      controllers: [ShopController, MailboxController, ExportController, AccountController, EmailLinksController],
+      controllers: [
+        ShopController,
+        MailboxController,
+        ExportController,
+        AccountController,
+        EmailLinksController,
+        InboxPageController,
+      ],
       providers: [
         { provide: WebhookKeyring, useValue: keyring },
         { provide: StoreServers, useValue: stores },
         { provide: PartnerServers, useValue: partners },
-        { provide: Mailbox, useValue: mailbox },
+        { provide: MailServer, useValue: mail },
         { provide: PaymentProvider, useValue: payments },
         { provide: ShopSettings, useValue: settings },
+        Mailbox,
+        SentForms,
+        StoreOutages,
+        Rush,
         Checkout,
         Invoices,
         InvoiceApologies,

@@ -1,18 +1,15 @@
 import { Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
-import { DeliveryOperations } from 'nest-deliveries';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { DataSource } from 'typeorm';
 import { OrdersService } from '../orders/orders.service';
 import { AccountVisits } from './account-visits';
 import { randomItem, pickRandom, refundedShare, type Customer } from './customers';
 import { ShopSetup } from './shop-setup';
 import { PaymentProvider } from './payment-provider';
-import { ShopSettings } from './settings';
-import { StoreServers } from './store-servers';
-import { randomStore, storeEndpoints, tenantOf } from './stores';
+import { randomOrder } from './random-order';
+import { tenantOf } from './stores';
 
 /** Average time between two orders, in ms, while the page is open and while it isn't. */
 const orderIntervalMs = { watched: 900, unwatched: 15_000 };
@@ -36,20 +33,13 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   private nextVisitTimer: NodeJS.Timeout | undefined;
   private watchers = 0;
   private isClosed = false;
-  /** Orders of the main button that wait to be placed, and the loops that place them. */
-  private readonly rushBacklog = { waiting: 0, loops: 0 };
-  /** The number of an order whose invoice fails. */
-  complaint: number | undefined;
 
   constructor(
     private readonly setup: ShopSetup,
     private readonly visits: AccountVisits,
     private readonly orders: OrdersService,
-    private readonly operations: DeliveryOperations,
     private readonly dataSource: DataSource,
-    private readonly servers: StoreServers,
     private readonly payments: PaymentProvider,
-    private readonly settings: ShopSettings,
     private readonly http: HttpAdapterHost,
   ) {}
 
@@ -77,34 +67,17 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   }
 
   /**
-   * Places many orders in the background, without payments. More presses of the button add to the backlog, but don't
-   * raise the concurrency.
+   * Places one order, without a payment.
+   *
+   * @returns the order's number
    */
-  rush(): void {
-    const { rushBacklog } = this;
-    const { rush, batch, pauseFactor } = this.settings.load;
-    rushBacklog.waiting += rush;
-    const loop = async (): Promise<void> => {
-      while (rushBacklog.waiting > 0 && !this.isClosed) {
-        const length = Math.min(batch.size, rushBacklog.waiting);
-        rushBacklog.waiting -= length;
-        const startedAt = performance.now();
-        await this.orders
-          .place(Array.from({ length }, () => this.randomOrder()))
-          .catch((error: unknown) => this.logFailure(error));
-        await sleep(pauseFactor * (performance.now() - startedAt));
-      }
-      rushBacklog.loops -= 1;
-    };
-    for (; rushBacklog.loops < batch.parallel; rushBacklog.loops += 1) void loop();
+  async placeOrder(): Promise<number> {
+    const [order] = await this.orders.place([randomOrder(this.customers)]);
+    return order!.number;
   }
 
-  /** Makes a store reachable again, and sends its waiting webhooks now, as an operator would. */
-  async bringBack(tenant: string): Promise<void> {
-    this.servers.setDown(tenant, false);
-    for (const { id } of storeEndpoints.filter((endpoint) => endpoint.tenant === tenant)) {
-      await this.operations.begin('send', { channel: 'webhooks', lane: id }, { actor: 'you' });
-    }
+  async hasOrder(number: number): Promise<boolean> {
+    return (await this.dataSource.query<unknown[]>('SELECT FROM orders WHERE number = $1', [number])).length > 0;
   }
 
   latest(count: number): Promise<RecentOrder[]> {
@@ -119,13 +92,9 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
     return this.http.httpAdapter.getHttpServer() as Server;
   }
 
-  /** Pays for the first orders after a start. The first of them gets no invoice, and the page quotes its customer. */
+  /** Pays for the first orders after a start. */
   private async firstVisits(): Promise<void> {
-    const numbers: number[] = [];
-    for (const item of firstItems) {
-      numbers.push(await this.pay({ ...this.randomOrder(), item, store: tenantOf('Acme') }));
-    }
-    this.complaint = numbers[0];
+    for (const item of firstItems) await this.pay({ ...randomOrder(this.customers), item, store: tenantOf('Acme') });
   }
 
   /** Simulates one visitor. Most visitors order, some sign up, and some sign out. */
@@ -147,21 +116,12 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
     if (Math.random() < refundedShare) await this.orders.changeStatus(oldest.number, 'refunded');
   }
 
-  private randomOrder(): { accountId: string; item: string; store: string } {
-    return { accountId: pickRandom(this.customers).accountId, item: randomItem(), store: randomStore().tenant };
-  }
-
-  /**
-   * Pays for an order. The handler `checkout` places it when the payment's webhook has arrived.
-   *
-   * @returns the order's number
-   */
-  private async pay(order = this.randomOrder()): Promise<number> {
+  /** Pays for an order. The handler `checkout` places it when the payment's webhook has arrived. */
+  private async pay(order = randomOrder(this.customers)): Promise<void> {
     const number = await this.orders.reserveNumber();
     const { address, family, port } = this.server.address() as AddressInfo;
     const url = `http://${family === 'IPv6' ? `[${address}]` : address}:${port}`;
     await this.payments.report(url, { ...order, number });
-    return number;
   }
 
   /** Logs the error of a visit, if it fails, and schedules the next one when it has ended. */

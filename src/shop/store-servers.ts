@@ -5,7 +5,7 @@ import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '../free-port';
 import type { OrderEventType } from '../webhooks/event-types';
-import { type StoreEndpoint, storeEndpoints, tenantOf, unavailable } from './stores';
+import { type StoreEndpoint, storeEndpoints, unavailable } from './stores';
 
 /** The stores' server uses this port if it is free, because the URLs of endpoints are stored. */
 const preferredPort = 4_200;
@@ -14,7 +14,7 @@ const endpointsByPath = new Map(storeEndpoints.map((endpoint) => [endpoint.path,
 
 /** The servers of all stores: one HTTP server on this machine, with a path for each endpoint. */
 export class StoreServers {
-  private readonly down = new Set([tenantOf('Hooli')]);
+  private readonly down = new Set<string>();
   private readonly listeners: ((tenant: string, status: number) => void)[] = [];
 
   private constructor(private readonly server: Server) {}

@@ -1,8 +1,9 @@
 import { badge, card, html, type Html, type HtmlValue } from '../../../libs/pages/src';
 import { page } from '../../pages/page';
 import type { Mail } from '../mailbox';
+import { onceField } from '../sent-forms';
 import type { ReceivedToken } from './logout-tokens';
-import type { Visitor } from './visitor';
+import type { Visitor, VisitorAddress } from './visitor';
 
 /** The fields of the form that creates an account. */
 export interface SignUpForm {
@@ -19,6 +20,7 @@ export const signUpPage = ({ handle, email }: SignUpForm, error?: string): strin
         and logout tokens the queue sends. No email leaves this machine, so any address will do.
       </p>
       <form class="narrow stack" method="post" action="/account">
+        ${onceField()}
         ${error !== undefined && html`<p class="notice bad" role="alert">${error}</p>`}
         <label class="field">Handle <input name="handle" value="${handle}" autocapitalize="none" required /></label>
         <label class="field">Email address <input name="email" type="email" value="${email}" required /></label>
@@ -34,15 +36,16 @@ export const accountPage = (visitor: Visitor, mails: readonly Mail[], tokens: re
         ${card(
           { title: 'Things to try' },
           html`<ol class="rows">
-            ${[verificationStep, recoveryStep, announcementStep, sessionStep].map((render) => render(visitor))}
+            ${[verificationStep, recoveryStep, announcementStep, sessionStep].map((step) => renderStep(visitor, step(visitor)))}
           </ol>`,
         )}
         <div class="stack">
-          ${card({ title: 'Emails' }, html`<div id="emails" aria-live="polite">${renderMails(mails)}</div>`)}
+          ${card({ title: 'Emails' }, html`<div id="emails" data-account="${visitor.accountId}" aria-live="polite">${renderMails(mails)}</div>`)}
           ${card({ title: 'Logout tokens' }, html`<div id="tokens" aria-live="polite">${renderTokens(tokens)}</div>`)}
         </div>
       </div>
       <form class="buttons" method="post" action="/account/forget">
+        ${accountField(visitor)}
         <a class="button" href="/admin/deliveries/search?q=${visitor.accountId}">See its story in the dashboard</a>
         <button>Create another account</button>
       </form>`,
@@ -55,84 +58,108 @@ interface Step {
   readonly title: string;
   readonly status: HtmlValue;
   readonly text: HtmlValue;
-  readonly buttons: readonly (Html | false)[];
+  /** The content of each of its forms. */
+  readonly forms: readonly (Html | false)[];
 }
 
-const renderStep = ({ title, status, text, buttons }: Step): Html =>
+/** Names the account that a page shows, so that a button of an old tab can't act on another one. */
+const accountField = ({ accountId }: Visitor): Html =>
+  html`<input type="hidden" name="account" value="${accountId}" />`;
+
+const renderStep = (visitor: Visitor, { title, status, text, forms }: Step): Html =>
   html`<li>
     <header>
       <h3>${title}</h3>
       ${status}
     </header>
     <p class="dim">${text}</p>
-    ${buttons.some(Boolean) && html`<form class="buttons" method="post">${buttons}</form>`}
+    ${forms.map(
+      (content) =>
+        content && html`<form class="buttons" method="post">${accountField(visitor)}${onceField()}${content}</form>`,
+    )}
   </li>`;
 
 const button = (action: string, label: string): Html => html`<button formaction="/account/${action}">${label}</button>`;
 
-function verificationStep({ address, session }: Visitor): Html {
+function verificationStep({ address, session }: Visitor): Step {
   const title = '1. Verify your address';
-  if (!address) return renderStep({ title, status: false, text: 'This account has no address.', buttons: [] });
-  return renderStep({
+  if (!address) return { title, status: false, text: 'This account has no address.', forms: [] };
+  if (address.isVerified) {
+    const text = `${address.email} now gets the account's emails.`;
+    return { title, status: badge('good', 'Verified'), text, forms: [] };
+  }
+  const advice = session ? 'Choose another address.' : 'Sign in again, and choose another address.';
+  return {
     title,
-    status: address.isVerified ? badge('good', 'Verified') : badge('warn', 'Not verified'),
-    text: address.isVerified
-      ? `${address.email} now gets the account's emails.`
+    status: badge('warn', 'Not verified'),
+    text: address.isTaken
+      ? `Another account has verified ${address.email}, so this one can't. ${advice}`
       : `Open the email to ${address.email}, and follow its link.`,
-    buttons: [!address.isVerified && session !== undefined && button('verification', 'Send a new link')],
-  });
+    forms: session ? [!address.isTaken && newLinkForm(address), addressForm(address)] : [],
+  };
 }
 
-const recoveryStep = ({ address, isRecovered }: Visitor): Html =>
-  renderStep({
-    title: '2. Recover the account',
-    status: isRecovered && badge('good', 'Recovered'),
-    text: address?.isVerified
-      ? 'Pretend that you have lost your passkey. While a link is unused, another is sent only after five minutes.'
-      : 'This needs a verified address.',
-    buttons: [address?.isVerified === true && button('recovery', 'Send a recovery link')],
-  });
+const newLinkForm = ({ id }: VisitorAddress): Html =>
+  html`<input type="hidden" name="address" value="${id}" />${button('verification', 'Send a new link')}`;
 
-function announcementStep({ address, wantsAnnouncements }: Visitor): Html {
+const addressForm = ({ email }: VisitorAddress): Html =>
+  html`<input type="hidden" name="shown" value="${email}" />
+  <label class="field">Another address <input name="email" type="email" required /></label>
+  ${button('address', 'Change the address')}`;
+
+const recoveryBadges = {
+  recovered: badge('good', 'Recovered'),
+  secured: badge('good', 'Passkeys removed'),
+  undone: badge('plain', 'Undone'),
+} as const;
+
+const recoveryStep = ({ address, recovery }: Visitor): Step => ({
+  title: '2. Recover the account',
+  status: recovery && recoveryBadges[recovery],
+  text: address?.isVerified
+    ? 'Pretend that you have lost your passkey. While a link is unused, another is sent only after five minutes.'
+    : 'This needs a verified address.',
+  forms: [address?.isVerified === true && button('recovery', 'Send a recovery link')],
+});
+
+function announcementStep({ address, wantsAnnouncements }: Visitor): Step {
   const text = wantsAnnouncements
     ? 'As an operator, write to all accounts. The email has a link to unsubscribe.'
     : html`Announcements now reach only <a href="/inbox">your inbox</a>.`;
-  return renderStep({
+  const buttons = html`${address?.isVerified && button('announcement', 'Send an announcement')}
+  ${!wantsAnnouncements && button('subscription', 'Subscribe again')}`;
+  return {
     title: '3. Get an announcement',
     status: !wantsAnnouncements && badge('plain', 'Unsubscribed'),
     text: address?.isVerified ? text : 'This needs a verified address.',
-    buttons: [
-      address?.isVerified === true && button('announcement', 'Send an announcement'),
-      !wantsAnnouncements && button('subscription', 'Subscribe again'),
-    ],
-  });
+    forms: [(address?.isVerified === true || !wantsAnnouncements) && buttons],
+  };
 }
 
-const sessionStep = ({ session }: Visitor): Html =>
-  renderStep({
-    title: '4. Sign out',
-    status: session ? badge('info', 'Signed in') : badge('plain', 'Signed out'),
-    text: session
-      ? 'You are also signed in at the partners Acme and Initech. When your session ends, each gets a logout token.'
-      : 'Your session has ended, by a sign-out or a recovery. Acme and Initech each get a logout token for it.',
-    buttons: [session ? button('sign-out', 'Sign out') : button('sign-in', 'Sign in again')],
-  });
+const sessionStep = ({ session }: Visitor): Step => ({
+  title: '4. Sign out',
+  status: session ? badge('info', 'Signed in') : badge('plain', 'Signed out'),
+  text: session
+    ? 'You are also signed in at the partners Acme and Initech. When your session ends, each gets a logout token.'
+    : 'Your session has ended. After a sign-out or a recovery, Acme and Initech each get a logout token for it.',
+  forms: [session ? button('sign-out', 'Sign out') : button('sign-in', 'Sign in again')],
+});
 
 function renderMails(mails: readonly Mail[]): Html {
-  if (mails.length === 0) return html`<p class="dim">None has arrived since the shop started.</p>`;
+  if (mails.length === 0) return html`<p class="dim">None has arrived.</p>`;
   return html`<ol class="rows">
     ${mails.map(({ number, subject }) => html`<li><a href="/shop/mail/${number}">${subject}</a></li>`)}
   </ol>`;
 }
 
 function renderTokens(tokens: readonly ReceivedToken[]): Html {
-  if (tokens.length === 0) return html`<p class="dim">None has arrived since the shop started.</p>`;
+  if (tokens.length === 0) return html`<p class="dim">None has arrived.</p>`;
   return html`<ol class="rows">
     ${tokens.map(
       ({ partner, receivedAt, claims }) =>
         html`<li>
           <details>
-            <summary>${partner} received one at ${receivedAt.toLocaleTimeString('en-GB')}</summary>
+            <summary>${partner} received one on ${receivedAt.toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' })}</summary>
             <pre tabindex="0">${JSON.stringify(claims, null, 2)}</pre>
           </details>
         </li>`,
@@ -140,15 +167,21 @@ function renderTokens(tokens: readonly ReceivedToken[]): Html {
   </ol>`;
 }
 
-/** The script of the account's page. It adds emails and tokens as they arrive, and leaves unchanged lists alone. */
+/**
+ * The script of the account's page. It adds emails and tokens as they arrive, and leaves unchanged lists alone. It
+ * stops when the browser uses another account, whose emails don't belong here.
+ */
 export const accountScript = `
 const shown = new Map(['emails', 'tokens'].map((id) => [id, document.getElementById(id).innerHTML]));
+
+const accountOf = (page) => page.getElementById('emails')?.dataset.account;
 
 async function refresh() {
   const response = document.hidden ? undefined : await fetch('/account').catch(() => undefined);
   const latest = response?.ok && new DOMParser().parseFromString(await response.text(), 'text/html');
+  if (latest && accountOf(latest) !== accountOf(document)) return;
   for (const [id, before] of latest ? shown : []) {
-    const html = latest.getElementById(id)?.innerHTML ?? before;
+    const html = latest.getElementById(id).innerHTML;
     if (html !== before) document.getElementById(id).innerHTML = html;
     shown.set(id, html);
   }

@@ -1,5 +1,6 @@
 import {
   Body,
+  ConflictException,
   Controller,
   Get,
   Header,
@@ -13,10 +14,10 @@ import {
   UseGuards,
 } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
-import { emailAddress, EmailQueue } from 'nest-deliveries/email';
-import { randomInt, randomUUID } from 'node:crypto';
+import { type EmailAddress, emailAddress, EmailQueue } from 'nest-deliveries/email';
+import { randomInt } from 'node:crypto';
 import type { ServerResponse } from 'node:http';
-import { DataSource } from 'typeorm';
+import type { EntityManager } from 'typeorm';
 import type { IncomingRequest } from '../../../libs/pages/src';
 import { AccountsService } from '../../accounts/accounts.service';
 import { AddressesService } from '../../addresses/addresses.service';
@@ -27,14 +28,13 @@ import { InboxService } from '../../notifications/inbox.service';
 import { ErrorPageFilter } from '../../pages/error-page.filter';
 import { HtmlPage, pageHeaders } from '../../pages/page';
 import { RecoveryService } from '../../recovery/recovery.service';
+import { formText } from '../form-values';
 import { Mailbox } from '../mailbox';
+import { type FormFields, requiredOnce, SentForms } from '../sent-forms';
 import { ThisMachineGuard } from '../this-machine.guard';
 import { accountPage, accountScript, type SignUpForm, signUpPage } from './account-page';
 import { LogoutTokens } from './logout-tokens';
 import { type Visitor, Visitors } from './visitor';
-
-/** The number of emails that the page lists. */
-const maxListedMails = 20;
 
 const welcome = {
   subject: 'Welcome to the shop',
@@ -64,7 +64,7 @@ export class AccountController {
     private readonly mailbox: Mailbox,
     private readonly logoutTokens: LogoutTokens,
     private readonly emails: EmailQueue,
-    private readonly dataSource: DataSource,
+    private readonly forms: SentForms,
   ) {}
 
   @Get()
@@ -75,69 +75,113 @@ export class AccountController {
       const handle = `visitor-${randomInt(1_000, 10_000)}`;
       return signUpPage({ handle, email: `${handle}@example.com` });
     }
-    const mails = visitor.address ? await this.mailbox.latest(maxListedMails, visitor.address.email) : [];
-    return accountPage(visitor, mails, this.logoutTokens.about(visitor.accountId));
+    const { accountId } = visitor;
+    return accountPage(visitor, await this.mailbox.about(accountId), await this.logoutTokens.about(accountId));
   }
 
   @Post()
-  async signUp(@Res() response: ServerResponse, @Body() body: Record<string, unknown> = {}): Promise<void> {
-    const form = { handle: formText(body['handle']).toLowerCase(), email: formText(body['email']) };
+  async signUp(
+    @Req() request: IncomingRequest,
+    @Res() response: ServerResponse,
+    @Body() fields: FormFields = {},
+  ): Promise<void> {
+    const form = { handle: formText(fields['handle']).toLowerCase(), email: formText(fields['email']) };
     try {
-      await this.visitors.signIn(response, await this.createAccount(form));
+      const once = requiredOnce(fields);
+      const visitor = await this.visitors.find(request);
+      const isCreated = visitor?.handle === form.handle && visitor.address?.email === form.email;
+      if (!isCreated) {
+        // With other values, as after the browser's back button, the same page asks for another account.
+        const signUpKey = `${once} ${form.handle}`;
+        await this.forms.once(['sign-up', signUpKey, form.email], async (tx) => {
+          await this.visitors.begin(tx, await this.createAccount(tx, form), signUpKey);
+        });
+        await this.visitors.remember(response, signUpKey);
+      }
       response.writeHead(303, { location: '/account' }).end();
     } catch (error) {
       if (!(error instanceof HttpException)) throw error;
-      response.writeHead(error.getStatus(), pageHeaders).end(signUpPage(form, error.message));
+      const message = error instanceof ConflictException ? `The handle ${form.handle} is taken.` : error.message;
+      response.writeHead(error.getStatus(), pageHeaders).end(signUpPage(form, message));
     }
   }
 
   /** Replaces the unverified address with itself, which sends a new link. */
   @Post('verification')
   @Redirect('/account', 303)
-  async sendVerification(@Req() request: IncomingRequest): Promise<void> {
-    const { session, address } = await this.requireVisitor(request);
-    if (!session) throw new UnauthorizedException('Your session has ended. Sign in again.');
-    if (address?.isVerified === false) await this.addresses.replace(session, address.id, emailAddress(address.email));
+  async sendVerification(@Req() request: IncomingRequest, @Body() form: FormFields = {}): Promise<void> {
+    const visitor = await this.requireVisitor(request, form);
+    const { address } = visitor;
+    // If the page showed another address, that was replaced meanwhile, and a newer link was sent then.
+    if (!address || address.id !== form['address'] || address.isVerified) return;
+    await this.replaceAddress(visitor, address.id, emailAddress(address.email));
+  }
+
+  /** Replaces the unverified address with another one. */
+  @Post('address')
+  @Redirect('/account', 303)
+  async changeAddress(@Req() request: IncomingRequest, @Body() form: FormFields = {}): Promise<void> {
+    const visitor = await this.requireVisitor(request, form);
+    const { address } = visitor;
+    const email = requiredEmail('The address', formText(form['email']));
+    if (!address || address.email === email) return;
+    if (address.email !== form['shown']) {
+      throw new ConflictException(`The address was changed to ${address.email} meanwhile, so it stays.`);
+    }
+    if (address.isVerified) throw new ConflictException(`${address.email} was verified meanwhile, so it stays.`);
+    await this.replaceAddress(visitor, address.id, email);
   }
 
   @Post('recovery')
   @Redirect('/account', 303)
-  async sendRecovery(@Req() request: IncomingRequest): Promise<void> {
-    const { address } = await this.requireVisitor(request);
-    if (address) await this.recoveries.start(emailAddress(address.email));
+  async sendRecovery(@Req() request: IncomingRequest, @Body() form: FormFields = {}): Promise<void> {
+    const { address } = await this.requireVisitor(request, form);
+    if (address?.isVerified) await this.recoveries.start(emailAddress(address.email));
   }
 
   @Post('announcement')
   @Redirect('/account', 303)
-  async announce(): Promise<void> {
-    await this.announcements.send({ id: randomUUID(), ...announcement }, 'you');
+  async announce(@Body() form: FormFields = {}): Promise<void> {
+    await this.announcements.send({ id: requiredOnce(form), ...announcement }, 'you');
   }
 
   @Post('subscription')
   @Redirect('/account', 303)
-  async subscribe(@Req() request: IncomingRequest): Promise<void> {
-    const { accountId } = await this.requireVisitor(request);
+  async subscribe(@Req() request: IncomingRequest, @Body() form: FormFields = {}): Promise<void> {
+    const { accountId } = await this.requireVisitor(request, form);
     await this.inbox.setAnnouncementsByEmail(accountId, true);
   }
 
   @Post('sign-in')
   @Redirect('/account', 303)
-  async signIn(@Req() request: IncomingRequest, @Res({ passthrough: true }) response: ServerResponse): Promise<void> {
-    const { accountId, session } = await this.requireVisitor(request);
-    if (!session) await this.visitors.signIn(response, accountId);
+  async signIn(
+    @Req() request: IncomingRequest,
+    @Res({ passthrough: true }) response: ServerResponse,
+    @Body() form: FormFields = {},
+  ): Promise<void> {
+    const { accountId, session } = await this.requireVisitor(request, form);
+    if (session) return;
+    const once = requiredOnce(form);
+    await this.forms.once(['sign-in', once], (tx) => this.visitors.begin(tx, accountId, once));
+    await this.visitors.remember(response, once);
   }
 
   @Post('sign-out')
   @Redirect('/account', 303)
-  async signOut(@Req() request: IncomingRequest): Promise<void> {
-    const { session } = await this.requireVisitor(request);
+  async signOut(@Req() request: IncomingRequest, @Body() form: FormFields = {}): Promise<void> {
+    const { session } = await this.requireVisitor(request, form);
     if (session) await this.visitors.signOut(session);
   }
 
   @Post('forget')
   @Redirect('/account', 303)
-  forget(@Res({ passthrough: true }) response: ServerResponse): void {
-    this.visitors.forget(response);
+  async forget(
+    @Req() request: IncomingRequest,
+    @Res({ passthrough: true }) response: ServerResponse,
+    @Body() form: FormFields = {},
+  ): Promise<void> {
+    const visitor = await this.visitors.find(request);
+    if (visitor?.accountId === form['account']) this.visitors.forget(response);
   }
 
   @Get('page.js')
@@ -152,24 +196,31 @@ export class AccountController {
    * @returns the account's id
    * @throws BadRequestException, ConflictException
    */
-  private async createAccount({ handle, email }: SignUpForm): Promise<string> {
+  private async createAccount(tx: EntityManager, { handle, email }: SignUpForm): Promise<string> {
     const newAccount = { handle: requiredHandle(handle), email: requiredEmail('email', email) };
     const [account] = await this.accounts.create([newAccount]);
     const { id } = account!;
-    await this.dataSource.transaction(async (tx) => {
-      await tx.query(`INSERT INTO passkeys (account_id, name) VALUES ($1, 'Laptop')`, [id]);
-      // With `about`, the email is in the account's story.
-      await this.emails.sendMail({ to: newAccount.email, ...welcome }, { tx, about: id });
-    });
+    await tx.query(`INSERT INTO passkeys (account_id, name) VALUES ($1, 'Laptop')`, [id]);
+    // With `about`, the email is in the account's story.
+    await this.emails.sendMail({ to: newAccount.email, ...welcome }, { tx, about: id });
     return id;
   }
 
-  /** @throws UnauthorizedException if the browser has no account */
-  private async requireVisitor(request: IncomingRequest): Promise<Visitor> {
+  /** @throws UnauthorizedException if the session has ended */
+  private async replaceAddress({ session }: Visitor, addressId: string, email: EmailAddress): Promise<void> {
+    if (!session) throw new UnauthorizedException('Your session has ended. Sign in again.');
+    await this.forms.once(['address', addressId, email], () => this.addresses.replace(session, addressId, email));
+  }
+
+  /**
+   * Returns the browser's account, which must be the one that the form's page has shown.
+   *
+   * @throws UnauthorizedException, ConflictException
+   */
+  private async requireVisitor(request: IncomingRequest, form: FormFields): Promise<Visitor> {
     const visitor = await this.visitors.find(request);
-    if (!visitor) throw new UnauthorizedException('Create an account first.');
-    return visitor;
+    if (!visitor) throw new UnauthorizedException('This browser uses no account any more, so nothing was changed.');
+    if (visitor.accountId === form['account']) return visitor;
+    throw new ConflictException(`This browser now uses the account ${visitor.handle}, so nothing was changed.`);
   }
 }
-
-const formText = (value: unknown): string => (typeof value === 'string' ? value.trim() : '');

@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { decodeJwt, type JWTPayload } from 'jose';
+import { DataSource } from 'typeorm';
 import { type PartnerName, PartnerServers } from '../partner-servers';
 
 /** A logout token that a partner has accepted. */
@@ -9,25 +10,27 @@ export interface ReceivedToken {
   readonly claims: JWTPayload;
 }
 
-/** The number of tokens that are kept, of all accounts together. */
-const maxStoredTokens = 500;
-
-/** Keeps the newest logout tokens that the simulated partners have received. */
+/** Stores the claims of the logout tokens that the simulated partners accept. */
 @Injectable()
 export class LogoutTokens {
-  private readonly tokens: ReceivedToken[] = [];
-
-  constructor(partners: PartnerServers) {
-    partners.onAnswer(({ partner, body }, status) => {
+  constructor(
+    partners: PartnerServers,
+    private readonly dataSource: DataSource,
+  ) {
+    partners.onAnswer(async ({ partner, body }, status) => {
       const token = body['logout_token'];
       if (status !== 200 || typeof token !== 'string') return;
-      this.tokens.unshift({ partner, receivedAt: new Date(), claims: decodeJwt(token) });
-      this.tokens.splice(maxStoredTokens);
+      const claims = JSON.stringify(decodeJwt(token));
+      await dataSource.query('INSERT INTO shop_logout_tokens (partner, claims) VALUES ($1, $2)', [partner, claims]);
     });
   }
 
   /** Returns the tokens about an account, the newest first. */
-  about(accountId: string): ReceivedToken[] {
-    return this.tokens.filter(({ claims }) => claims.sub === accountId);
+  about(accountId: string): Promise<ReceivedToken[]> {
+    return this.dataSource.query<ReceivedToken[]>(
+      `SELECT partner, claims, received_at AS "receivedAt" FROM shop_logout_tokens
+        WHERE claims->>'sub' = $1 ORDER BY number DESC`,
+      [accountId],
+    );
   }
 }

@@ -154,7 +154,11 @@ test('links to the inbox, and has a one-click unsubscribe link unless it is esse
   await Promise.all([finished(usual.id), finished(essential.id)]);
   const [mail] = mailsOf(usual.subject);
   const [vital] = mailsOf(essential.subject);
-  expect(mail!.text).toContain('https://accounts.example/inbox\n');
+  const [entry] = await service.database.query<{ id: string }>(
+    'SELECT id FROM notifications WHERE account_id = $1 AND announcement_id = $2',
+    [person.accountId, usual.id],
+  );
+  expect(mail!.text).toContain(`https://accounts.example/inbox/${entry!.id}\n`);
   const link = `https://accounts.example/unsubscribe/${service.tokenOf('unsubscribe', person.accountId)}`;
   expect(mail!.headers.get('list-unsubscribe')).toBe(`<${link}>`);
   expect(mail!.headers.get('list-unsubscribe-post')).toBe('List-Unsubscribe=One-Click');

@@ -85,7 +85,7 @@ describeInBrowser('a visitor of the account service, after npm start', () => {
     await follow('Try an account');
     await arriveAt('Create an account', 'sign-up');
     await signUp('ada', 'Robin@example.com');
-    await see('A handle is taken; no account was created.');
+    await see('The handle ada is taken.');
     await arriveAt('Create an account', 'sign-up-refused');
     expect(await page.getByLabel('Email address').inputValue()).toBe('Robin@example.com');
     expect(await seriousFindings(page)).toEqual([]);
@@ -165,8 +165,8 @@ describeInBrowser('a visitor of the account service, after npm start', () => {
       /address_added[^]*Queued email[^]*recovery_started[^]*account_recovered[^]*recovery_undone[^]*Maintenance on Sunday[^]*session_revoked/,
     );
 
-    expect((await page.goto(verificationLink))!.status()).toBe(404);
-    await arriveAt('That did not work', 'used-link');
+    await page.goto(verificationLink);
+    await arriveAt('Your address is verified', 'used-link');
   });
 
   it('verifies an account of the API from the mailbox, with the newest of two links', async () => {

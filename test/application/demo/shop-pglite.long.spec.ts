@@ -1,6 +1,7 @@
 // @runs-alone
 // On a busy machine, the shop's first start on PGlite takes long enough for a warning.
 import type { ChildProcess } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -53,7 +54,11 @@ async function open() {
     page: async () => (await fetch(url)).text(),
     newest: () => newest,
     press: (path: string, form = {}) =>
-      fetch(`${url}/shop/${path}`, { method: 'POST', body: new URLSearchParams(form), redirect: 'manual' }),
+      fetch(`${url}/shop/${path}`, {
+        method: 'POST',
+        body: new URLSearchParams({ once: randomUUID(), ...form }),
+        redirect: 'manual',
+      }),
     stop: async () => {
       leave.abort();
       child!.kill('SIGINT');
@@ -71,8 +76,8 @@ it('prints no warning on PGlite for any button, nor for a restart with a backlog
   const before = shop.newest();
   await shop.press('partners', { bringBack: 'Hooli' });
   await shop.press('partners', { breakDown: 'Acme' });
-  await shop.press('orders');
-  await shop.press('orders');
+  await shop.press('rush');
+  await shop.press('rush');
   await until('half of them are placed', () => shop.newest() >= before + count, patience);
   const first = await shop.stop();
   expect(first).toMatchObject({ code: 0, warnings: [], stdout: expect.stringContaining('Registering 305 stores') });
@@ -82,7 +87,7 @@ it('prints no warning on PGlite for any button, nor for a restart with a backlog
   const again = await open();
   const atRestart = again.newest();
   await again.press('partners', { bringBack: 'Hooli' });
-  await again.press('orders');
+  await again.press('rush');
   await until('they are placed', () => again.newest() >= atRestart + count, patience);
   expect(await again.stop()).toMatchObject({
     code: 0,

@@ -115,9 +115,9 @@ describeInBrowser('npm start', () => {
   }, 60_000);
 
   it('delivers everything that waited when the store is back', async () => {
-    await page.click('text=Bring Hooli back');
+    await Promise.all([page.waitForEvent('load'), page.click('text=Bring Hooli back')]);
     await until('nothing waits for Hooli', async () => !/\d\d/.test(await textOf('waiting-Hooli')));
-    await page.click('text=Break Acme');
+    await Promise.all([page.waitForEvent('load'), page.click('text=Break Acme')]);
     await until('Acme is down', async () => (await textOf('manner-Acme')) !== 'answers at once');
     expect(await textOf('manner-Acme')).toBe('answers 503');
   });
@@ -228,7 +228,7 @@ describeInBrowser('npm start', () => {
   it('places many orders at once, and stops in the middle without an error', async () => {
     const newest = async (): Promise<number> => Number((await page.textContent('#orders a'))!.replace('ord_', ''));
     const before = await newest();
-    await page.click('text=Place 1,000 orders');
+    await Promise.all([page.waitForEvent('load'), page.click('text=Place 1,000 orders')]);
     await until('a hundred are placed', async () => (await newest()) > before + 100);
     child.kill('SIGTERM');
     expect(await once(child, 'exit')).toEqual([0, null]);
