@@ -141,6 +141,7 @@ module.exports = {
       'claim',
       'fairness',
       'limits',
+      'tenant-rates',
       'attempt',
       'worker',
       'catch-up',

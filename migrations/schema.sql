@@ -575,6 +575,26 @@ CREATE TABLE delivery_subjects (
 -- For searches: the newest events with a name
 CREATE INDEX delivery_subjects_name_idx ON delivery_subjects USING btree (name, event_id);
 
+-- The deliveries that wait for perSecondPerTenant, in the order of their turns
+CREATE TABLE delivery_waitlists (
+  -- The id of the delivery, or a digest of its latestOnly key
+  id uuid NOT NULL,
+  -- The id of the rate of its handler and tenant in webhook_paces
+  rate_key text COLLATE "C" NOT NULL,
+  delivery_id uuid NOT NULL,
+  -- When the delivery fell due, which is its place in the list
+  queued_at timestamp with time zone NOT NULL,
+  -- The due time that the list has given the delivery
+  due_at timestamp with time zone NOT NULL,
+  CONSTRAINT delivery_waitlists_pkey PRIMARY KEY (id)
+);
+-- For workers: the lists that have stopped moving
+CREATE INDEX delivery_waitlists_due_idx ON delivery_waitlists USING btree (due_at);
+-- For workers: the last due time in a list, and for waitlists_of
+CREATE INDEX delivery_waitlists_last_idx ON delivery_waitlists USING btree (rate_key, due_at);
+-- For workers: the front of a list
+CREATE INDEX delivery_waitlists_order_idx ON delivery_waitlists USING btree (rate_key, queued_at, id);
+
 -- Recorded events, which cause deliveries, and the audit trail of operators
 CREATE TABLE events (
   id uuid NOT NULL,
@@ -1166,6 +1186,23 @@ BEGIN
   RETURN (to_timestamp((pace.learned->>'resumesAt')::float8 / 1000) > now() - interval '1 minute') IS TRUE
       OR EXISTS (SELECT FROM "deliveries".webhook_endpoints e
                   WHERE e.id = of_lane::uuid AND date_part('epoch', now() - pace.next_at) < 3 / e.per_second - 0.02);
+END $function$;
+
+-- Whether a delivery has its due time from the waitlist of its tenant
+CREATE OR REPLACE FUNCTION deliveries.is_waitlisted(delivery uuid, ordering_key text, due timestamp with time zone)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STABLE SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  RETURN EXISTS (
+    SELECT FROM "deliveries".delivery_waitlists w
+     WHERE w.id IN (delivery, left(encode(sha256(convert_to(ordering_key, 'UTF8')), 'hex'), 32)::uuid)
+       AND w.delivery_id = delivery AND w.due_at = due);
 END $function$;
 
 -- Frees the dedupe keys of these drafts whose deliveries have ended. Returns the other drafts with their deliveries, and keeps those from starting until the commit
@@ -2089,6 +2126,28 @@ BEGIN
                       WHERE p.live_until > now() AND p.may_send
                         AND p.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'destination', h.destination, 'subscribed', true)))
   RETURNING h.type;
+END $function$;
+
+-- Sums up the first 100,000 entries in the waitlists of a handler. Null if it has none
+CREATE OR REPLACE FUNCTION deliveries.waitlists_of(of_handler text)
+ RETURNS jsonb
+ LANGUAGE plpgsql
+ STABLE SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  RETURN (
+    SELECT jsonb_build_object('tenants', count(*), 'waiting', sum(waiting), 'longest', max(waiting),
+                              'overdueMs', greatest(0, date_part('epoch', now() - min(first_due)) * 1000))
+      FROM (SELECT count(*) AS waiting, min(e.due_at) AS first_due
+              FROM (SELECT w.rate_key, w.due_at FROM "deliveries".delivery_waitlists w
+                     WHERE w.rate_key > 'tenant ' || of_handler || ' ' AND w.rate_key < 'tenant ' || of_handler || '!'
+                     ORDER BY w.rate_key, w.due_at LIMIT 100000) e
+             GROUP BY e.rate_key) l
+    HAVING count(*) > 0);
 END $function$;
 
 CREATE OR REPLACE FUNCTION deliveries.wake_next_in_key()

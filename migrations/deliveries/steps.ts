@@ -60,6 +60,7 @@ import { oldestReleaseStep } from './0067-oldest-release';
 import { retentionsStep } from './0068-retentions';
 import { knownApplicationsStep } from './0069-known-applications';
 import { endedKeysStep } from './0070-ended-keys';
+import { waitlistsStep } from './0071-waitlists';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -144,6 +145,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   retentionsStep,
   knownApplicationsStep,
   endedKeysStep,
+  waitlistsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -82,6 +82,7 @@ const frozen: string[] = [
   '68 DeliveriesReportRetentions1770508800000 f22226b1d863640f98598976811104e9',
   '69 DeliveriesRememberApplications1770595200000 aeb8b937699dc479035542d8b5771009',
   '70 DeliveriesFreeEndedKeys1770681600000 306bbaa47c20a1e9677786e52cbea615',
+  '71 DeliveriesAddWaitlists1770768000000 92e72c75c974ba19dc5075dac398bb7a',
 ];
 
 it('no migration has changed, and each is frozen', () => {

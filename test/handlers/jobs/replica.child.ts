@@ -5,7 +5,7 @@ import { failed, retry } from 'nest-deliveries';
 import { Pacer, systemClock } from '../../../libs/queue/src/channels/rates/pacer';
 import { handlerOf, orderPaid } from '../../support/handlers/handlers';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { edited, latestOnly, tenant } from '../../support/handlers/jobs';
+import { edited, latestOnly, priceWanted, tenant } from '../../support/handlers/jobs';
 
 // Arguments: the database's URL and a seed. The message `edit` makes it edit products until the message `rest`.
 
@@ -39,7 +39,7 @@ const turns: number[] = [];
 let lastReadAt = 0;
 systemClock.now = () => (lastReadAt = Number(process.hrtime.bigint()) / 1e6);
 // oxlint-disable-next-line typescript/unbound-method -- called with its pacer below
-const { wait } = Pacer.prototype;
+const { wait, waitForReservation } = Pacer.prototype;
 Pacer.prototype.wait = async function (key, perSecond) {
   const postponement = await wait.call(this, key, perSecond);
   if (!postponement) {
@@ -47,6 +47,18 @@ Pacer.prototype.wait = async function (key, perSecond) {
   }
   return postponement;
 };
+
+Pacer.prototype.waitForReservation = async function (...args) {
+  const postponement = await waitForReservation.apply(this, args);
+  if (!postponement) {
+    turns.push(lastReadAt);
+  }
+  return postponement;
+};
+
+const perTenant = handlerOf(priceWanted, { name: 'prices', tenant, perSecondPerTenant: 10 }, ({ shop }) =>
+  process.send!({ shop, at: turns.shift() }),
+);
 
 const paced = handlerOf(orderPaid, { name: 'paced', perSecond: 20, maxAttempts: 1 }, () => {
   const turn = turns.shift();
@@ -76,7 +88,11 @@ async function editUntilRest(): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  app = await startDeliveriesApp(url, [copy, paced], { logAttempts: 'none', sendTimeout: '3s', lease: '8s' });
+  app = await startDeliveriesApp(url, [copy, paced, perTenant], {
+    logAttempts: 'none',
+    sendTimeout: '3s',
+    lease: '8s',
+  });
   process.on('message', (message) => {
     isEditing = message === 'edit';
     if (isEditing) void editUntilRest();

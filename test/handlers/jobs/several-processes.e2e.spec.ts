@@ -2,9 +2,10 @@ import { once } from 'node:events';
 import { DeliveriesError } from 'nest-deliveries';
 import { handlerOf, orderPaid, orders, useHandlers } from '../../support/handlers/handlers';
 import { record } from '../../support/fixture';
+import { isLongRun } from '../../support/long-run';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
-import { mostInASecond, noWorkers } from '../../support/handlers/jobs';
+import { mostInASecond, noWorkers, priceWanted, tenant } from '../../support/handlers/jobs';
 
 const fixture = useHandlers();
 const seed = Number(process.env.TEST_SEED ?? 1);
@@ -21,8 +22,9 @@ async function startReplica(nth: number) {
 
 const count = async (from: string) => (await fixture.database.query(`SELECT FROM ${from}`)).length;
 
-it('keeps to perSecond over three processes', async () => {
-  const app = await fixture.start([handlerOf(orderPaid, { name: 'paced' })], noWorkers);
+it('keeps to perSecond and to perSecondPerTenant over three processes', async () => {
+  const handlers = [handlerOf(orderPaid, { name: 'paced' }), handlerOf(priceWanted, { name: 'prices', tenant })];
+  const app = await fixture.start(handlers, noWorkers);
   const starts: number[][] = [[], [], []];
   const replicas = await Promise.all([0, 1, 2].map(startReplica));
   replicas.forEach(({ child }, nth) => child.on('message', (at: number) => starts[nth]!.push(at)));
@@ -31,6 +33,24 @@ it('keeps to perSecond over three processes', async () => {
   await until('all starts are reported', () => starts.flat().length === 100);
   expect(starts.map(({ length }) => length > 0)).toEqual([true, true, true]);
   expect(mostInASecond(starts.flat())).toBeLessThanOrEqual(21);
+
+  const each = isLongRun ? 150 : 25;
+  const turns: Record<string, number[]> = { acme: [], globex: [], initech: [] };
+  for (const { child } of replicas) {
+    child.removeAllListeners('message');
+    child.on('message', ({ shop, at }: { shop: string; at: number }) => turns[shop]!.push(at));
+  }
+  const eventsOf = (shop: string) =>
+    Array.from({ length: each }, (_, version) => priceWanted({ id: 'a', version, shop }));
+  await record(app, ...Object.keys(turns).flatMap(eventsOf));
+  await until('all starts are reported', () => Object.values(turns).flat().length === 3 * each, 60_000);
+  expect(await fixture.rows('attempts > 1')).toEqual([]);
+  for (const [shop, times] of Object.entries(turns)) {
+    expect(mostInASecond(times)).toBeLessThanOrEqual(11);
+    // The simulation asserts this share, which here depends on the load of the machine.
+    const perSecond = ((each - 1) * 1_000) / (Math.max(...times) - Math.min(...times));
+    if (isLongRun) process.stdout.write(`${shop}: ${perSecond.toFixed(2)}/s, at most ${mostInASecond(times)}\n`);
+  }
 });
 
 it(`keeps every copy current despite rollbacks, failures, retries and kills (seed ${seed})`, async () => {

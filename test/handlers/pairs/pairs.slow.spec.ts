@@ -240,6 +240,7 @@ const table: Record<Row, Record<Column, Cell>> = {
     story: tells({ deliveries: [], repeats: [{ name: 'dedupeUntil', firstDeliveryId: expect.any(String) }] }, marker),
   },
   batchSize: usual,
+  perSecondPerTenant: usual,
   subscription: { ...usual, purge: erasesAtPreparation },
   schedule: {
     ...usual,

@@ -2,6 +2,7 @@ import { type BatchHandlerOptions, deliveryEvent, gaveUp, type Handling, schedul
 import { EmailQueue, queuedEmail } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { received, WebhookInbox, WebhooksModule } from 'nest-deliveries/webhooks';
+import { paceKeys } from '../../../libs/queue/src/channels/rates/pace-keys';
 import { queueImports, refusal } from '../../support/channels/email-queue';
 import type { DeliveriesApp } from '../../support/deliveries-app';
 import { record, useApp } from '../../support/fixture';
@@ -34,6 +35,7 @@ export const optionsByRow = {
   dedupeKey: { ...common, dedupeKey: keyOf },
   dedupeUntil: { ...common, dedupeKey: keyOf, dedupeUntil: 'ended' },
   batchSize: { ...common, batchSize: 10, batchRetries: false },
+  perSecondPerTenant: { ...common, tenant: ({ tenant }) => tenant, perSecondPerTenant: 1 / 60 },
 } satisfies Record<string, Options>;
 
 /** The tables that are emptied before each test. Triggers and foreign keys empty the others. */
@@ -42,6 +44,8 @@ const filledTables = [
   'events',
   'delivery_orderings',
   'delivery_purges',
+  'delivery_waitlists',
+  'webhook_paces',
   'webhook_inbox',
   'webhook_receipts',
 ];
@@ -128,6 +132,17 @@ export function useShop() {
     dedupeUntil: async () => (await recordJobs('dedupeUntil', 2))[1]!,
     // The event that joins the batch of another
     batchSize: async () => (await recordJobs('batchSize', 2))[1]!,
+    // An event whose delivery is on the waitlist of its tenant, whose next permit is a minute away
+    async perSecondPerTenant() {
+      await fixture.database.query(
+        `INSERT INTO deliveries.webhook_paces (id, next_at) VALUES ($1, now() + interval '1 minute')
+         ON CONFLICT (id) DO UPDATE SET next_at = excluded.next_at`,
+        [paceKeys.tenant('perSecondPerTenant', `perSecondPerTenant ${tenantMarker}`)],
+      );
+      const [eventId] = await recordJobs('perSecondPerTenant', 1);
+      expect(await testers[0]!.drain()).toMatchObject([{ outcome: 'postponed' }]);
+      return eventId!;
+    },
     subscription: async () => (await recordJobs('subscription', 1))[0]!,
     async schedule() {
       await app.operations.runNow('schedule', { actor: 'ops' });

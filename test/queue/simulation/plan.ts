@@ -40,6 +40,8 @@ export interface LaneOptions {
   readonly concurrency?: number;
   readonly globalConcurrency?: number;
   readonly perSecond?: number;
+  /** Needs `tenants`. A hold then applies only to the tenant of its job. */
+  readonly perSecondPerTenant?: number;
   readonly transactional?: boolean;
   /** The option `batchSize`. Not with `keys`, `withoutCall` or `mutexPerAccount`. */
   readonly jobsPerCall?: number;

@@ -34,6 +34,10 @@ export const plantedFaults: Record<RuleName, PlantedFault> = {
   keyOrder: { plan: backlog(3, { keys: 1 }), handlerOptions: { orderingKey: undefined } },
   concurrencyLimits: { plan: backlog(5, { concurrency: 2 }), handlerOptions: { concurrency: 3 } },
   rateLimit: { plan: backlog(6, { perSecond: 3 }), handlerOptions: { perSecond: 6 } },
+  tenantRateLimit: {
+    plan: backlog(6, { tenants: 1, perSecondPerTenant: 3 }),
+    handlerOptions: { perSecondPerTenant: 6 },
+  },
   boundedEarlyAttempts: {
     plan: backlog(1, { downUntilMs: 7_000 }, { durationMs: 7_000 }),
     sql: Array.from({ length: 28 }, (_, n) => changeRows(n * 250, 'due_at = now() WHERE claim_token IS NULL')).flat(),

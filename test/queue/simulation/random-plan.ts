@@ -31,7 +31,15 @@ const endpointFeatures: readonly Partial<LanePlan>[] = [
 export function randomPlan(seed: number): Plan {
   const plan = randomPlanWithBatches(seed);
   const batchRetries = seed % 3 > 0;
-  return { ...plan, lanes: plan.lanes.map((lane) => (lane.jobsPerCall ? { ...lane, batchRetries } : lane)) };
+  const random = new Random(`${seed} tenant rates`);
+  const lanes = plan.lanes.map((lane) => withTenantRate(random, lane.jobsPerCall ? { ...lane, batchRetries } : lane));
+  return { ...plan, lanes };
+}
+
+/** Gives a rate for each tenant to half of the handlers with tenants, and to some that could have them. */
+function withTenantRate(random: Random, lane: LanePlan): LanePlan {
+  if (lane.customer || lane.priorities || !random.chance(lane.tenants ? 0.5 : 0.3)) return lane;
+  return { ...lane, tenants: lane.tenants ?? random.pick([1, 3]), perSecondPerTenant: random.pick([0.5, 2, 10]) };
 }
 
 /** The plan of a seed for 1.5.0 and 1.6.0, which refuse `batchRetries`. Half of its handlers without keys take batches. */

@@ -13,6 +13,8 @@ export interface Edit {
 
 export const edited = deliveryEvent<Edit>('product_edited', { subject: ({ id }) => id });
 
+export const priceWanted = deliveryEvent<Edit>('price_wanted');
+
 export const edit = (version: number, more: Partial<Edit> = {}): DeliveryEvent =>
   edited({ id: 'lamp', version, ...more });
 

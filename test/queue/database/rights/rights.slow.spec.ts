@@ -28,6 +28,7 @@ import { until } from '../../../support/until';
 import { scriptedChannel } from '../../../support/channels/scripted-channel';
 import { insertRows } from '../../../support/database/ended-rows';
 import { handlerOf, orderPaid } from '../../../support/handlers/handlers';
+import { priceWanted, tenant } from '../../../support/handlers/jobs';
 import { startDeliveriesApp, type DeliveriesApp } from '../../../support/deliveries-app';
 import { grantsOf } from '../../../support/documented-grants';
 import { startTestReceiver, type TestReceiver } from '../../../support/receiver';
@@ -231,8 +232,13 @@ test('the documented privileges are sufficient for the whole application', async
       letters.type,
       handlerOf(received('orders'), { name: 'stock', transactional: true }),
       handlerOf(orderPaid, { name: 'crm' }),
+      handlerOf(priceWanted, { name: 'prices', tenant, perSecondPerTenant: 5 }),
     ],
   );
+  const prices = [1, 2, 3].map((version) => priceWanted({ id: 'lamp', version, shop: 'acme' }));
+  await app.recorder.emit(prices);
+  const countPrices = () => app!.operations.count({ channel: 'handlers', lane: 'prices', status: 'succeeded' });
+  await until('the prices have had their turns', async () => (await countPrices()).count === prices.length);
   await doEverything(app);
   await app.close();
   app = undefined;

@@ -70,7 +70,7 @@ it.each<[string, Type[], () => TestOptions, string]>([
     'perSecondPerTenant',
     [handlerOf(orderPaid, { name: 'crm', tenant: ({ orderId }) => orderId, perSecondPerTenant: 1 })],
     () => ({}),
-    'webhook_paces',
+    'delivery_waitlists',
   ],
   ['perSecond of EmailModule', [emailHandlerOf('receipt')], () => mail({ perSecond: 1 }), 'webhook_paces'],
   ['EmailQueue', [], () => ({ imports: queueImports() }), 'queued_emails'],

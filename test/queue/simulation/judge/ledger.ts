@@ -43,6 +43,9 @@ export class Lane {
   /** The jobs that are committed and have not ended, in the order of their commits. */
   readonly open = new Set<Job>();
   readonly startTimes: number[] = [];
+  readonly startTimesByTenant = new Map<string | undefined, number[]>();
+  /** With `perSecondPerTenant`, the end of each tenant's last hold. */
+  readonly tenantsHeldUntil = new Map<string | undefined, number>();
   lastEndAt = -Infinity;
   /** The end of its last hold or pause. */
   closedUntil = -Infinity;
@@ -57,6 +60,14 @@ export class Lane {
 
   get name(): string {
     return this.plan.name;
+  }
+
+  /** The time from which a tenant's rate and holds let its next job start. */
+  nextTurnOf(tenant: string | undefined): number {
+    const { perSecondPerTenant } = this.plan;
+    if (perSecondPerTenant === undefined) return -Infinity;
+    const lastStartAt = this.startTimesByTenant.get(tenant)?.at(-1) ?? -Infinity;
+    return Math.max(lastStartAt + 1_100 / perSecondPerTenant, this.tenantsHeldUntil.get(tenant) ?? -Infinity);
   }
 
   get channel(): 'handlers' | 'webhooks' {
@@ -121,7 +132,7 @@ export class Ledger {
     );
   }
 
-  /** The due jobs of a lane that no other job of their key keeps from starting. No bound applies to suspects. */
+  /** The due jobs of a lane that wait for neither their key nor their tenant's rate. No bound applies to suspects. */
   waiting(lane: Lane): Job[] {
     const heads = new Map<string | Job, Job>();
     for (const job of lane.open) {
@@ -131,7 +142,10 @@ export class Ledger {
         heads.set(queue, job);
       }
     }
-    return [...heads.values()].filter((job) => job.state === 'pending' && job.dueAt <= this.now && !isSuspect(job));
+    return [...heads.values()].filter(
+      (job) =>
+        job.state === 'pending' && Math.max(job.dueAt, lane.nextTurnOf(job.tenant)) <= this.now && !isSuspect(job),
+    );
   }
 
   committed(job: Job): void {
@@ -158,6 +172,7 @@ export class Ledger {
     job.attempts += 1;
     job.firstStartAt ??= this.now;
     lane.startTimes.push(this.now);
+    lane.startTimesByTenant.set(job.tenant, [...(lane.startTimesByTenant.get(job.tenant) ?? []), this.now]);
     if (lane.plan.latestOnly && job.key !== undefined) {
       for (const other of lane.open) {
         if (other.key === job.key && other.state === 'pending' && isRecordedBefore(other, job)) {

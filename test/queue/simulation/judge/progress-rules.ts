@@ -94,7 +94,10 @@ export function promptWakeUps(ledger: Ledger): Rule {
   }
   return notForLongerThan(ledger, maxWakeUpMs, 'a new job waits while all workers of its lane have room', (lane) => {
     const [first] = lane.open;
-    const isNew = first?.state === 'pending' && first.attempts === 0 && first.recordedAt > lane.closedUntil + maxIdleMs;
+    const isNew =
+      first?.state === 'pending' &&
+      first.attempts === 0 &&
+      first.recordedAt > Math.max(lane.closedUntil + maxIdleMs, lane.nextTurnOf(first.tenant));
     const isLaneIdle =
       isNew && first.recordedAt > lane.lastEndAt && ledger.countActive((job) => job.lane === lane) === 0;
     const hasRoom = (process: Process): boolean => {

@@ -100,6 +100,18 @@ export const rateLimit = (ledger: Ledger): Rule => ({
   },
 });
 
+export const tenantRateLimit = (ledger: Ledger): Rule => ({
+  beforeStart({ lane, tenant }) {
+    const { perSecondPerTenant = Infinity } = lane.plan;
+    const startTimes = lane.startTimesByTenant.get(tenant) ?? [];
+    // A slow rate is checked over the time that it gives two attempts.
+    const windowMs = Math.max(1_000, 2_000 / perSecondPerTenant);
+    const count = startTimes.filter((time) => ledger.now - time < windowMs).length + 1;
+    const isOver = count > (perSecondPerTenant * windowMs) / 1_000 + 1;
+    return isOver ? `${count} attempts of ${tenant} start within ${windowMs} ms` : undefined;
+  },
+});
+
 /** No job comes before the end of its backoff more than four times. */
 export function boundedEarlyAttempts(ledger: Ledger): Rule {
   const counts = new Map<Job, number>();

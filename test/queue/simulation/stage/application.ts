@@ -107,6 +107,7 @@ function handlerOf(lane: LanePlan, settings: ApplicationSettings): Type {
     concurrency: lane.concurrency,
     globalConcurrency: lane.globalConcurrency,
     perSecond: lane.perSecond,
+    perSecondPerTenant: lane.perSecondPerTenant,
     transactional: lane.transactional,
     batchSize: lane.jobsPerCall,
     batchRetries: lane.jobsPerCall === undefined ? undefined : (lane.batchRetries ?? false),

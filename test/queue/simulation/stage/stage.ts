@@ -154,7 +154,9 @@ export class Stage {
     // A delay of the list can be a tenth shorter.
     if (isFailure && others.length === 0) job.backoffEndsAt = world.now + defaults.retryMs * 0.9;
     const mayRest = isFailure && lane.plan.jobsPerCall !== undefined;
-    if (holdsLane || mayRest) {
+    if (holdsLane && lane.plan.perSecondPerTenant) {
+      lane.tenantsHeldUntil.set(job.tenant, Math.max(lane.nextTurnOf(job.tenant), world.now + forMs + delaySlackMs));
+    } else if (holdsLane || mayRest) {
       lane.closedUntil = Math.max(lane.closedUntil, world.now + (holdsLane ? forMs : batchRestMs) + delaySlackMs);
     }
     return { kind, forMs, ...(!endsAll && { onlyJob: culprit.id }) };

@@ -38,6 +38,7 @@ export function settingsCard({ application, schedule, subscribed, settings }: Ha
     priority: settings.priority && 'A level from the event, 1 runs first',
     batchSize: settings.batchSize && `Up to ${numberText(settings.batchSize)} events per run`,
     perSecond: perSecond && rateText(perSecond),
+    perSecondPerTenant: settings.perSecondPerTenant && rateText(settings.perSecondPerTenant),
     concurrency: concurrency ? `${numberText(concurrency)} per process` : isComplete && 'Shared with other handlers',
     globalConcurrency: globalConcurrency && `${numberText(globalConcurrency)} at once, over all processes`,
     sendTimeout: sendTimeout && settingText(sendTimeout),

@@ -69,7 +69,7 @@ export interface MessageFacts {
 export function messagePage(view: View, facts: MessageFacts): PageContent {
   const { delivery, name, paused, operations, hindrances } = facts;
   const all = delivery.message?.deliveries ?? [];
-  const explanation = explainDelivery(delivery, name, paused?.name, view.clock.now);
+  const explanation = explainDelivery(delivery, name, paused?.name, view.clock.now, hindrances);
   const { tone, label } = deliveryBadgeState({ ...delivery, nextAttemptAt: null }, hindrances);
   // The page of a handler's delivery is about that run, regardless of what else its event caused.
   const isAlone = all.length <= 1 || hasHandlers(delivery.channel);

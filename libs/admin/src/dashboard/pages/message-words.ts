@@ -57,7 +57,7 @@ export const wasSkipped = ({ status, lastError }: Pick<BadgeFields, 'status' | '
 /** Chooses the colour, label and reason of a delivery's status badge. */
 export function deliveryBadgeState(delivery: BadgeFields, hindrances: Hindrances): BadgeState {
   const { id, status, lastError, nextAttemptAt, scheduledFor, statusCode } = delivery;
-  const { state, isBlocked, isPaused, isHeld, postponedUntil, replacedBy } = hindrances.get(id) ?? {};
+  const { state, isBlocked, isPaused, isHeld, isWaitlisted, postponedUntil, replacedBy } = hindrances.get(id) ?? {};
   if (replacedBy) return { tone: 'plain', label: 'Replaced', detail: ['by '], newer: replacedBy };
   if (wasReplaced(delivery)) return { tone: 'plain', label: 'Replaced', detail: [] };
   if (wasFiltered(delivery)) return { tone: 'plain', label: 'Filtered', detail: [] };
@@ -77,6 +77,7 @@ export function deliveryBadgeState(delivery: BadgeFields, hindrances: Hindrances
   }
   if (isBlocked) return { tone: 'warn', label: 'Blocked', detail: ['by an earlier delivery'] };
   if (isPaused) return { tone: 'plain', label: 'Paused', detail };
+  if (isWaitlisted) return { tone: 'plain', label: 'Rate-limited', detail: ['waits for its tenant’s turn'] };
   if (postponedUntil && !isHeld) return { tone: 'plain', label: 'Postponed', detail: ['until ', postponedUntil] };
   if (lastError === null) return { tone: 'plain', label: isHeld ? 'Held' : 'Due', detail };
   return {
@@ -134,6 +135,7 @@ export function explainDelivery(
   name: string,
   paused: string | undefined,
   now: Date,
+  hindrances: Hindrances,
 ): { headline: Sentence; details: Sentence } {
   const { status, lastError, attempts, settledAt, dueAt, state, blockedBy, orderingKey } = delivery;
   const headlines =
@@ -190,6 +192,13 @@ export function explainDelivery(
     };
   }
   if (paused !== undefined) return { headline: [`This delivery waits, because ${paused} is paused`], details: [] };
+  if (hindrances.get(delivery.id)?.isWaitlisted) {
+    const why = `That is planned: ${name} has perSecondPerTenant, and this tenant has reached it or was asked to pause.`;
+    return {
+      headline: ['This delivery waits for its tenant’s turn'],
+      details: [...meaning, `${why} Waiting uses up no attempt. Its turn is expected by `, dueAt, '.'],
+    };
+  }
   if (lastError !== null) {
     return {
       headline: [threw ?? headlines.erred],

@@ -10,6 +10,7 @@ import {
   isCopy,
   isIncoming,
   isSubscribed,
+  type LocalHandler,
   missingGrants,
   neededRights,
   onlyRow,
@@ -178,10 +179,14 @@ export class Doctor {
     };
     const mayLackEmailRights = missing.some(({ name }) => partOf(name) === 'emails') && (await this.queuesEmails());
     const lacksRates = missing.some(({ name }) => partOf(name) === 'rates');
+    const lacksTenantRates =
+      missing.some(({ name }) => partOf(name) === 'tenantRates') &&
+      (await this.handlerLimits()).some(({ perSecondPerTenant }) => perSecondPerTenant);
     const found = [
       ...lacks('queue', this.hasWorkers),
       ...(mayLackEmailRights ? lacks('emails', this.hasWorkers && this.queue.queuedEmails !== undefined) : []),
       ...lacks('rates', this.hasWorkers && lacksRates && (await this.usesRates())),
+      ...(lacksTenantRates ? lacks('tenantRates', this.hasWorkers) : []),
       ...lacks('webhooks', this.hasWorkers && this.channels.names().includes(webhooksChannel)),
       ...lacks('inbox', false),
       ...(await checkFunctionRights(this.database, this.schema.name)),
@@ -193,9 +198,13 @@ export class Doctor {
   private async usesRates(): Promise<boolean> {
     if (this.channels.names().includes(webhooksChannel)) return true;
     if (this.queue.channelRights.some(({ tables }) => 'webhook_paces' in tables)) return true;
+    return (await this.handlerLimits()).some(({ perSecond, perSecondPerTenant }) => perSecond ?? perSecondPerTenant);
+  }
+
+  /** Returns the rate limits of the handlers of all processes. */
+  private async handlerLimits(): Promise<Pick<LocalHandler, 'perSecond' | 'perSecondPerTenant'>[]> {
     const stored = await this.handlers.refresh().catch(() => []);
-    const handlers = [...this.handlers.local, ...stored.map(({ settings }) => settings)];
-    return handlers.some(({ perSecond, perSecondPerTenant }) => perSecond ?? perSecondPerTenant);
+    return [...this.handlers.local, ...stored.map(({ settings }) => settings)];
   }
 
   /** Whether this or another process on the database has `EmailQueue`. Others need no rights on its table. */

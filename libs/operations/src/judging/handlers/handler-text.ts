@@ -68,6 +68,7 @@ export function timingTexts({ settings }: HandlerView): string[] {
     settings.dedupeUntil === 'ended' && 'one pending per key',
     priority && 'by priority',
     perSecond && `at most ${rateText(perSecond)}`,
+    settings.perSecondPerTenant && `at most ${rateText(settings.perSecondPerTenant)} per tenant`,
     globalConcurrency && `at most ${globalConcurrency} at once`,
   ].filter((text) => typeof text === 'string');
 }

@@ -74,6 +74,8 @@ export interface HandlerSettings {
   readonly tenant?: boolean;
   readonly priority?: boolean;
   readonly perSecond?: number;
+  /** The most attempts that begin per second for each tenant. */
+  readonly perSecondPerTenant?: number;
   readonly concurrency?: number;
   readonly globalConcurrency?: number;
   readonly batchSize?: number;

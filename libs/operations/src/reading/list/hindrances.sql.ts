@@ -17,6 +17,8 @@ export interface Hindrance {
   readonly isBlocked: boolean;
   readonly isPaused: boolean;
   readonly isHeld: boolean;
+  /** Whether the delivery waits for its turn under `perSecondPerTenant`. */
+  readonly isWaitlisted: boolean;
   readonly postponedUntil: Date | null;
   /** The id of the newer delivery of its `latestOnly` key. */
   readonly replacedBy: string | null;
@@ -26,6 +28,8 @@ export interface Hindrance {
 export const hindrancesSql = (schema: string): string => `
 SELECT d.id, ${stateSql} AS state, ${isBlocked(schema)} AS "isBlocked", ${isPaused(schema, 'shown')} AS "isPaused",
        d.parked OR ${inHeldHandler(schema, 'd.channel')} AS "isHeld", ${replacedBySql(schema)} AS "replacedBy",
+       d.status = 'pending' AND d.due_at > now() AND ${schema}.is_waitlisted(d.id, d.ordering_key, d.due_at)
+         AS "isWaitlisted",
        CASE WHEN ${isPostponed} THEN d.due_at END AS "postponedUntil"
   FROM ${schema}.deliveries d CROSS JOIN LATERAL (SELECT ${shownChannelSql('d.channel')} AS channel, d.lane) shown
  WHERE d.id = ANY ($1::uuid[])`;

@@ -54,7 +54,8 @@ function handlerRights(handler: LocalHandler, subscribe: boolean | undefined): R
   const { name, perSecond, perSecondPerTenant, globalConcurrency, schedule, offBy, sources } = handler;
   const hasEvents = sources.some(({ type }) => type !== null);
   const rights: Rights[] = [];
-  if (perSecond ?? perSecondPerTenant) rights.push(rateLimitRights);
+  if (perSecond) rights.push(rateLimitRights);
+  if (perSecondPerTenant) rights.push({ tables: rightsOn('webhook_paces', 'delivery_waitlists') });
   if (globalConcurrency) rights.push({ tables: {}, functions: ['take_seat'] });
   if (schedule && !offBy) {
     rights.push({ tables: recordingTables, functions: ['mark_schedules', 'save_schedules', 'stored_schedules'] });

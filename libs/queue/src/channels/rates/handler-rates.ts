@@ -19,7 +19,7 @@ const retryAfterErrorMs = 1_000;
 export class HandlerRates {
   private readonly logger = new DeliveriesLogger();
   /** The rate limiter that all processes share through the database. */
-  private readonly pacer: Pacer;
+  readonly pacer: Pacer;
   /** The handlers whose last rate check failed, as channel and lane, so that each failure is logged only once. */
   private readonly failingHandlers = new Set<string>();
 

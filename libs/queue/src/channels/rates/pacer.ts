@@ -9,7 +9,7 @@ import { NamedSql, type Sql, type SqlValues } from '../../database/connections/n
 /** The fraction of a rate limit that the pacer uses. The rest absorbs differences in the travel time of requests. */
 export const usedRate = 0.96;
 /** The longest time that a send waits for its permit. It occupies a worker's slot meanwhile. */
-const maxPermitWaitMs = 500;
+export const maxPermitWaitMs = 500;
 /**
  * The longest wait for the permit of an urgent send, or for the replacement of a missed one, whose request has a
  * connection by then. Both may reserve further ahead than other sends.
@@ -105,6 +105,12 @@ interface ReservedRow {
   readonly permits: number;
 }
 
+/** The result of another statement that has tried to reserve one permit. */
+export interface Reservation extends Pick<ReservedRow, 'now' | 'ahead'> {
+  /** False if the permit is too far ahead. */
+  readonly isReserved: boolean;
+}
+
 /** The pacer's default clock: monotonic time and real timers, both in ms. Tests replace it with virtual time. */
 export const systemClock = { now: (): number => performance.now(), sleep: (ms: number): Promise<void> => sleep(ms) };
 
@@ -148,8 +154,25 @@ export class Pacer {
     const mayReserveFar = urgentForMs > maxPermitWaitMs;
     const farPermit = mayReserveFar ? await this.farPermits.load({ ...request, spareMs: urgentForMs }) : undefined;
     const permit = farPermit ?? (await this.reserveFirstPermit(request));
+    return this.waitOrPostpone(permit, request.intervalMs);
+  }
+
+  /**
+   * Does what {@link wait} does, for a permit that the caller's statement has just tried to reserve.
+   *
+   * @param sentAt when that statement was sent, by the pacer's clock
+   * @param intervalMs the time between two permits
+   */
+  waitForReservation(reservation: Reservation, sentAt: number, intervalMs: number): Promise<Outcome | undefined> {
+    const { now, ahead, isReserved } = reservation;
+    this.correctClockOffset(now, sentAt, this.clock.now());
+    return this.waitOrPostpone({ at: now + this.clockOffsetMs + ahead, isReserved }, intervalMs);
+  }
+
+  /** Sleeps until a permit. Resolves to an outcome if it isn't reserved, or was missed. */
+  private async waitOrPostpone(permit: Permit, intervalMs: number): Promise<Outcome | undefined> {
     if (!permit.isReserved) return this.postponeUntilNear(permit);
-    const isOnTime = await this.waitForPermit(permit, request);
+    const isOnTime = await this.waitForPermit(permit, intervalMs);
     return isOnTime ? undefined : postponeInPlace(0);
   }
 
@@ -176,7 +199,7 @@ export class Pacer {
 
     return async () => {
       for (let replacements = 0; ; replacements += 1) {
-        const isOnTime = await this.waitForPermit(permit, request);
+        const isOnTime = await this.waitForPermit(permit, request.intervalMs);
         if (isOnTime || replacements >= maxReplacementPermits) return;
         const replacement = await this.farPermits.load(request).catch(() => undefined);
         if (!replacement?.isReserved) return;
@@ -201,10 +224,9 @@ export class Pacer {
    *
    * @returns false if the permit was missed. A process that has stalled would otherwise send several requests at once
    */
-  private async waitForPermit(permit: Permit, { intervalMs }: PermitRequest): Promise<boolean> {
+  private async waitForPermit(permit: Permit, intervalMs: number): Promise<boolean> {
     await this.sleepUntil(permit.at);
-    const latenessMs = this.clock.now() - permit.at;
-    return latenessMs <= latenessToleranceMs + intervalMs / 2;
+    return this.clock.now() - permit.at <= maxLatenessMs(intervalMs);
   }
 
   /** Tries to reserve a send's first permit. It asks again for a new key, whose first request only inserts its row. */
@@ -266,9 +288,15 @@ export class Pacer {
   }
 }
 
+/** Returns the time between two permits under a limit of `perSecond` sends. */
+export const permitIntervalMs = (perSecond: number): number => secondMs / (perSecond * usedRate);
+
+/** Returns how late a send may begin without having missed its permit. */
+export const maxLatenessMs = (intervalMs: number): number => latenessToleranceMs + intervalMs / 2;
+
 /** Builds the request for one permit under a limit of `perSecond` sends. */
 function permitRequest(key: string, perSecond: number): PermitRequest {
-  return { key, intervalMs: secondMs / (perSecond * usedRate) };
+  return { key, intervalMs: permitIntervalMs(perSecond) };
 }
 
 /** The outcome that postpones a rate-limited delivery and keeps its place in its lane. The delay is capped. */

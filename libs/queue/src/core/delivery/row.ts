@@ -26,8 +26,11 @@ export interface Claim {
   readonly claimedAt: number;
   /** `performance.now()` just before the claim statement was sent. */
   readonly askedAt: number;
-  /** When it was due before it was claimed, in microseconds since 1970. */
-  readonly wasDueAt: number;
+  /**
+   * When it was due before it was claimed, in microseconds since 1970. When it leaves its tenant's waitlist, this
+   * becomes the time at which it first fell due, so that it keeps its place if it is returned.
+   */
+  wasDueAt: number;
   /**
    * The delivery's group and member in scans and shares, if its handler has given it a tenant or a priority. See
    * `ScanLayout`.

@@ -38,18 +38,20 @@ export const neededRights: Readonly<Record<string, string>> = {
   webhook_reseals: 'SELECT, DELETE',
   webhook_storage_keys: 'INSERT',
   webhook_paces: fullAccess,
+  delivery_waitlists: fullAccess,
   webhook_receipts: fullAccess,
   webhook_inbox: fullAccess,
   webhook_senders: 'SELECT, INSERT, UPDATE',
 };
 
 /** A part of the package that has tables of its own. Every process that sends uses `queue`. */
-export type Part = 'queue' | 'rates' | 'emails' | 'webhooks' | 'inbox';
+export type Part = 'queue' | 'rates' | 'tenantRates' | 'emails' | 'webhooks' | 'inbox';
 
 /** What uses the tables of each part, as messages and the comments of `grants` name it. */
 export const partNames: Readonly<Record<Part, string>> = {
   queue: 'sending',
   rates: 'a rate limit',
+  tenantRates: 'perSecondPerTenant',
   emails: 'EmailQueue',
   webhooks: 'WebhooksModule',
   inbox: 'the inbox for webhooks',
@@ -58,6 +60,7 @@ export const partNames: Readonly<Record<Part, string>> = {
 /** Returns the part that a table belongs to. */
 export function partOf(table: string): Part {
   if (table === 'webhook_paces') return 'rates';
+  if (table === 'delivery_waitlists') return 'tenantRates';
   if (table === 'queued_emails') return 'emails';
   if (table === 'webhook_inbox' || table === 'webhook_senders') return 'inbox';
   return table.startsWith('webhook_') ? 'webhooks' : 'queue';
@@ -84,6 +87,7 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'failure_streaks',
     'hashed_recipient',
     'is_paced',
+    'is_waitlisted',
     'lock_or_free_keys',
     'longest_event_retention',
     'longest_retentions',
@@ -114,6 +118,7 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'taken_seats',
     'try_preparing',
     'unsubscribe_handler',
+    'waitlists_of',
     'was_worker',
     'webhook_enqueue',
     'webhook_order_at_commit',

@@ -1,3 +1,4 @@
+import { tenantKeyPrefix } from '../../channels/rates/pace-keys';
 import { abandonedSql } from '../change/change.sql';
 import { unfinished } from '../../core/delivery/row';
 import { handlerNameSql, handlerOfLatestOnlySql, isLatestOnly } from '../../core/delivery/handler-rows';
@@ -403,3 +404,19 @@ WITH counts AS (
 )
 SELECT greatest((SELECT count(*) FROM counts), ${schema}.drop_ended_streaks($1::integer))::integer AS count,
        (SELECT count(*) FROM outages) + (SELECT count(*) FROM receivers) AS others`;
+
+/** Deletes the rows of `perSecondPerTenant` whose last permit is a day old. A tenant's next attempt inserts a new one. */
+export const deleteIdleTenantsSql = new NamedSql(
+  ['limit'],
+  (schema) => `
+WITH deleted AS (
+  DELETE FROM ${schema}.webhook_paces p
+   WHERE p.id = ANY (ARRAY (
+     SELECT p.id FROM ${schema}.webhook_paces p
+      WHERE p.id LIKE '${tenantKeyPrefix}%' AND p.next_at < now() - interval '1 day'
+      LIMIT $limit
+        FOR UPDATE SKIP LOCKED))
+  RETURNING 1
+)
+SELECT count(*)::integer AS count FROM deleted`,
+);

@@ -31,6 +31,7 @@ import {
   deleteEndedSql,
   deleteHistorySql,
   deleteIdleEventsSql,
+  deleteIdleTenantsSql,
   deleteUnreferencedEventsSql,
   emptyPurgedEventsSql,
 } from './clean-up.sql';
@@ -57,6 +58,12 @@ export type CleanUpBatch = (run: WorkerStatement) => Promise<boolean>;
 
 /** A {@link CleanUpBatch} that can also run statements with named parameters. */
 type Batch = (run: SqlRunner) => Promise<boolean>;
+
+/** Deletes the rates of tenants that have had no attempt for a day. */
+const deleteIdleTenants: Batch = async (run) => {
+  const deleted: CountRow[] = await run(deleteIdleTenantsSql, { limit: batchSize });
+  return onlyRow(deleted).count === batchSize;
+};
 
 /**
  * Deletes data past its retention. It runs on every replica, but only one works at a time. A pass is a series of short
@@ -191,6 +198,8 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     if (this.loop.isStopped || this.handlers.standby.isActive) return false;
     const steps = cleanUpSteps(await this.readChannelRetentions()).map((step) => this.batchForStep(step, tally));
     const builtInBatches = [...steps, ...this.eventBatches(tally), this.deleteHistory, this.restoreLanes];
+    const hasTenantRates = this.handlers.local.some(({ perSecondPerTenant }) => perSecondPerTenant);
+    if (hasTenantRates) builtInBatches.push(deleteIdleTenants);
     for (const batch of [...builtInBatches, ...this.addedBatches]) {
       if (!(await this.repeatUntilDone(batch, signal))) return false;
     }

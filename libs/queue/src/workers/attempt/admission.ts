@@ -7,9 +7,12 @@ import { failed, kindOfThrown, type Outcome, retry, skipped } from '../../core/d
 import { type Claim, databaseNow } from '../../core/delivery/row';
 import type { BacklogCheck } from '../../upkeep/incoming/backlog-check';
 import { type HandlerRates, handlerRate } from '../../channels/rates/handler-rates';
+import { maxLatenessMs } from '../../channels/rates/pacer';
 import { type HandlerSeats, handlerSeatLimit } from '../limits/handler-seats';
 import type { Call } from '../send/call';
 import { waitTimedOut } from '../send/outcome-details';
+import { tenantRateOf, perSecondPerTenant } from '../tenant-rates/tenant-rate';
+import type { NoTurn, TenantTurns } from '../tenant-rates/tenant-turns';
 import type { Batches } from './batches';
 import { type CallResult, resultWithoutSend, returningOf } from './call-result';
 
@@ -68,6 +71,7 @@ export class Admission {
   constructor(
     private readonly parts: AdmissionParts,
     private readonly batches: Batches,
+    private readonly turns: TenantTurns,
   ) {}
 
   /**
@@ -130,7 +134,7 @@ export class Admission {
       : check(channel.maxAge);
   }
 
-  /** Takes a seat under `globalConcurrency`, waits for a permit under `perSecond`, and enters the start limit. */
+  /** Takes a seat under `globalConcurrency`, waits for a permit under the handler's rates, and enters the start limit. */
   private async awaitLimits(call: Call): Promise<CallResult | undefined> {
     const { channel, first, slot } = call;
     const startedAt = databaseNow(first);
@@ -138,10 +142,17 @@ export class Admission {
     const maxSeats = handlerSeatLimit(channel, first);
     const seat = maxSeats && (await this.parts.seats.take(first, maxSeats));
     if (seat === 'refused') return { type: 'requeued' };
-    const postponement = (await this.awaitPermit(call)) ?? (await this.enterStartLimit(call));
+    const postponement = (await this.awaitPermits(call)) ?? (await this.enterStartLimit(call));
+    if (postponement?.type === 'waitlisted' || postponement?.type === 'deferred') return postponement;
     if (postponement) return endWith(call, postponement, startedAt);
     if (handlerRate(channel, first) !== undefined || seat === 'more') slot?.waits?.gotPermit();
     return undefined;
+  }
+
+  /** Waits for the permits under `perSecondPerTenant` and `perSecond`, or resolves to what ends the call. */
+  private awaitPermits(call: Call): Promise<NoTurn | Outcome | undefined> {
+    const tenantRate = tenantRateOf(call.channel, call.first);
+    return tenantRate ? this.turns.awaitPermit(call, tenantRate) : this.awaitPermit(call);
   }
 
   /** Waits for a permit under the handler's `perSecond`, or resolves to the outcome that postpones the call. */
@@ -151,18 +162,24 @@ export class Admission {
   }
 
   /** Waits for a place in the handler's start limit, or resolves to the outcome that postpones the call. */
-  private enterStartLimit(call: Call): Promise<Outcome | undefined> | undefined {
+  private enterStartLimit(call: Call): Promise<NoTurn | Outcome | undefined> | undefined {
     const limit = findStartLimit(call.channel, call.first);
     if (!limit) return undefined;
-    const enter = async (maxWaitMs: number): Promise<Outcome | undefined> => {
+    const enter = async <Refusal>(
+      maxWaitMs: number,
+      renewPermit: (waitedMs: number) => Promise<Refusal>,
+    ): Promise<Refusal | Outcome | undefined> => {
       const askedAt = performance.now();
       const hasEntered = await limit.enter(call.first.delivery, maxWaitMs);
       if (!hasEntered) return waitTimedOut();
       // Attempts that were delayed after their permits would otherwise start together.
-      return performance.now() - askedAt > missedPermitAfterMs ? this.awaitPermit(call) : undefined;
+      const waitedMs = performance.now() - askedAt;
+      return waitedMs > missedPermitAfterMs ? renewPermit(waitedMs) : undefined;
     };
-    call.reenterLimit = enter;
-    return enter(call.slot ? startLimitTimeoutsMs.inSlot : startLimitTimeoutsMs.byHand);
+    call.reenterLimit = (maxWaitMs) => enter(maxWaitMs, () => this.awaitPermit(call));
+    return enter(call.slot ? startLimitTimeoutsMs.inSlot : startLimitTimeoutsMs.byHand, (waitedMs) =>
+      hasMissedTenantPermit(call, waitedMs) ? this.awaitPermits(call) : this.awaitPermit(call),
+    );
   }
 
   /** Abandons a call whose lease has expired, because another worker may already be sending its delivery. */
@@ -208,9 +225,18 @@ function checkDestination({ channel: { lanes, declared }, first }: Call): CallRe
   return isKnown ? undefined : { type: 'abandoned' };
 }
 
-/** Whether a call's handler has a `perSecond`, a `globalConcurrency` or a start limit. */
+/** Whether a call that has waited this long since its tenant's permit needs a new one. */
+function hasMissedTenantPermit({ channel, first }: Call, waitedMs: number): boolean {
+  const tenantRate = tenantRateOf(channel, first);
+  return tenantRate !== undefined && waitedMs > maxLatenessMs(tenantRate.intervalMs);
+}
+
+/** Whether a call's handler has a rate, a `globalConcurrency` or a start limit. */
 const hasLimits = ({ channel, first }: Call): boolean =>
-  (handlerRate(channel, first) ?? handlerSeatLimit(channel, first) ?? findStartLimit(channel, first)) !== undefined;
+  (handlerRate(channel, first) ??
+    perSecondPerTenant(channel, first) ??
+    handlerSeatLimit(channel, first) ??
+    findStartLimit(channel, first)) !== undefined;
 
 /** The limit that the claim's handler must enter before it starts, such as the number of open transactions. */
 function findStartLimit({ instance }: Channel, { delivery: { lane } }: Claim): StartLimit | undefined {

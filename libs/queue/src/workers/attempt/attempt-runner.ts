@@ -10,6 +10,9 @@ import { handlerSeatLimit } from '../limits/handler-seats';
 import { hasShutdownHooks, shutdownHooksAdvice } from '../../core/process/shutdown-hooks';
 import { Call, type Slot } from '../send/call';
 import { send, type Sent, type Shutdown } from '../send/send';
+import { perSecondPerTenant } from '../tenant-rates/tenant-rate';
+import { TenantTurns } from '../tenant-rates/tenant-turns';
+import type { Waitlists } from '../tenant-rates/waitlists';
 import { Admission, type AdmissionParts } from './admission';
 import { Batches, isInconclusive } from './batches';
 import { type CallResult, type DeliveredByHand, returningOf } from './call-result';
@@ -21,7 +24,9 @@ import { speedSampleMs } from './lane-speed';
 const maxChainMs = 1_000;
 
 /** The services and options that an {@link AttemptRunner} needs. */
-export interface RunnerParts extends AdmissionParts, FinisherParts {}
+export interface RunnerParts extends AdmissionParts, FinisherParts {
+  readonly waitlists: Waitlists;
+}
 
 /** Takes each claimed delivery through its {@link Call}. Begin reading at {@link run}. */
 export class AttemptRunner {
@@ -36,20 +41,27 @@ export class AttemptRunner {
   private stopping = false;
   /** Whether the warning about missing shutdown hooks has been logged. */
   private hasWarnedOfMissingHooks = false;
+  private readonly turns: TenantTurns;
   private readonly batches: Batches;
   private readonly admission: Admission;
   private readonly finisher: Finisher;
 
-  /** @param onKeyFree called when an ordered delivery has ended without claiming the next one of its key */
+  /**
+   * @param onKeyFree called when an ordered delivery has ended without claiming the next one of its key
+   * @param onTurn called when a delivery that has waited for its tenant's rate is due
+   */
   constructor(
     private readonly parts: RunnerParts,
     private readonly shutdown: Shutdown,
     onKeyFree: (channel: string) => void,
+    onTurn: () => void,
   ) {
     const isStopping = (): boolean => this.stopping;
-    this.batches = new Batches(parts.claimer, isStopping);
-    this.admission = new Admission(parts, this.batches);
-    this.finisher = new Finisher(parts, { isStopping, hasSeveralSends: () => this.sending.size > 1, onKeyFree });
+    const hasSeveralSends = (): boolean => this.sending.size > 1;
+    this.turns = new TenantTurns(parts, onTurn);
+    this.batches = new Batches(parts.claimer, this.turns, isStopping);
+    this.admission = new Admission(parts, this.batches, this.turns);
+    this.finisher = new Finisher(parts, this.turns, { isStopping, hasSeveralSends, onKeyFree });
   }
 
   /**
@@ -86,6 +98,11 @@ export class AttemptRunner {
   /** Counts the deliveries that are being sent in a batch, apart from the first one of each, which has the slot. */
   countBatched(): number {
     return this.batchedCount;
+  }
+
+  /** Whether a delivery that waits for its tenant's rate is due soon, so that a drain must not end. */
+  get isTurnComing(): boolean {
+    return this.turns.timers.isTurnComing;
   }
 
   /** Stops claiming the next delivery of an ordering key when an outcome is written. */
@@ -132,7 +149,10 @@ export class AttemptRunner {
 
   /** Admits, performs and finishes a call, whether it has one delivery or many. Never rejects. */
   private async run(call: Call, afterwards: AfterCall): Promise<FinishedDelivery[]> {
-    const result = (await this.admission.admit(call)) ?? (await this.perform(call));
+    const refusal = await this.admission.admit(call);
+    const waitlistMoved = refusal ? undefined : this.turns.callNext(call);
+    const result = refusal ?? (await this.perform(call));
+    if (waitlistMoved) await waitlistMoved;
     this.admission.release(call, result);
     const finished = await this.finisher.finish(call, result, afterwards);
     const returning = returningOf(result);
@@ -184,7 +204,9 @@ export function withLaneSettings(channel: Channel, { delivery: { lane } }: Claim
 /** Whether writing this claim's success may also claim the next delivery of its ordering key, without a scan. */
 function mayChain(channel: Channel, claim: Claim): boolean {
   // Only scans replace outdated deliveries, share a rate or seats among keys, and find more urgent ones.
-  const hasSharedLimit = (handlerRate(channel, claim) ?? handlerSeatLimit(channel, claim)) !== undefined;
+  const hasSharedLimit =
+    (handlerRate(channel, claim) ?? perSecondPerTenant(channel, claim) ?? handlerSeatLimit(channel, claim)) !==
+    undefined;
   const needsScan = hasSharedLimit || hasPriority(channel, claim);
   return isOrdered(claim) && !hasLatestOnlyKey(claim.delivery) && !needsScan;
 }

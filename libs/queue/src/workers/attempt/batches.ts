@@ -7,6 +7,7 @@ import { committedEarlyKind } from '../../core/delivery/outcome';
 import { type Claim, databaseNow, isOrdered, type SendOutcome, storedTenantOf } from '../../core/delivery/row';
 import type { Call } from '../send/call';
 import type { Sent } from '../send/send';
+import type { TenantTurns } from '../tenant-rates/tenant-turns';
 import type { CallResult } from './call-result';
 import { RetryRest } from './retry-rest';
 
@@ -55,6 +56,7 @@ export class Batches {
 
   constructor(
     private readonly claimer: Claimer,
+    private readonly turns: TenantTurns,
     private readonly isStopping: () => boolean,
   ) {
     this.claims = new BatchClaims(claimer);
@@ -131,6 +133,8 @@ export class Batches {
   private async claimOthers(call: Call, count: number): Promise<undefined> {
     const fitting: Claim[] = [];
     const misfits: Claim[] = [];
+    const released = this.turns.releaseForBatch(call, count);
+    if (released) await released;
     for (const other of await this.claims.claim(call.channel, call.first, count)) {
       (fitsStoredTenant(call, other) ? fitting : misfits).push(other);
     }

@@ -14,6 +14,8 @@ export type CallResult =
   | { readonly type: 'requeued' }
   /** No attempt counts, and the delivery is due again at this time of the database's clock, in ms since 1970. */
   | { readonly type: 'deferred'; readonly dueAt: number; readonly wakesWorkers: boolean }
+  /** No attempt counts, and the delivery is already back in the queue, on its tenant's waitlist. */
+  | { readonly type: 'waitlisted' }
   /** The claims are given back, because their lease has expired, or because only other processes have their handler. */
   | { readonly type: 'abandoned' }
   /** The claim of a `latestOnly` delivery is given back, because its key has a newer one. */

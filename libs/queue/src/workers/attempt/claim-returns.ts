@@ -27,6 +27,8 @@ interface PostponingAttempt {
   readonly startedAt: number;
   /** Whether the handler's rate limit has postponed the delivery, so that the channel was not called. */
   readonly isPaced: boolean;
+  /** Whether the deliveries' tenant is held instead of their lane. */
+  readonly isTenantHeld: boolean;
   readonly slot: Slot | undefined;
 }
 
@@ -35,6 +37,10 @@ interface PostponingAttempt {
  * before its end. A drain waits for that end.
  */
 export const maxBriefHoldMs = 5_000;
+
+/** Returns the postponement with the longest delay. */
+const longestOf = (postponements: readonly Postponement[]): Postponement =>
+  postponements.reduce((longest, other) => (other.outcome.delay > longest.outcome.delay ? other : longest));
 
 /** Returns claims to the queue without counting an attempt, and decides when their deliveries are due again. */
 export class ClaimReturns {
@@ -88,7 +94,11 @@ export class ClaimReturns {
   async postpone(postponements: readonly Postponement[], attempt: PostponingAttempt): Promise<void> {
     const alone = postponements.filter(({ outcome }) => outcome.onlyThis);
     const withLane = postponements.filter(({ outcome }) => !outcome.onlyThis);
-    if (withLane.length > 0) await this.postponeWithLane(withLane, attempt);
+    if (withLane.length > 0) {
+      await (attempt.isTenantHeld
+        ? this.postponeWithTenant(withLane, attempt)
+        : this.postponeWithLane(withLane, attempt));
+    }
     if (alone.length > 0) await this.postponeAlone(alone, attempt.channel);
   }
 
@@ -98,9 +108,7 @@ export class ClaimReturns {
    */
   private async postponeWithLane(postponements: readonly Postponement[], attempt: PostponingAttempt): Promise<void> {
     const { channel, startedAt, isPaced, slot } = attempt;
-    const { claim, outcome } = postponements.reduce((longest, other) =>
-      other.outcome.delay > longest.outcome.delay ? other : longest,
-    );
+    const { claim, outcome } = longestOf(postponements);
     const { delay, keepPlace } = outcome;
     const { lane } = claim.delivery;
     const heldLane = lane !== null && (isPaced || holdsLanes(channel)) ? { channel: channel.name, lane } : undefined;
@@ -118,6 +126,20 @@ export class ClaimReturns {
       void this.holds.wakeAfter(heldLane, keepsPlace ? holdMs : holdMs + startedAt - claim.claimedAt);
       this.mayFallDue();
     }
+  }
+
+  /**
+   * Puts off postponed deliveries whose tenant is held. One that keeps its place is claimed again at once, and joins
+   * the tenant's waitlist.
+   */
+  private async postponeWithTenant(postponements: readonly Postponement[], { slot }: PostponingAttempt): Promise<void> {
+    const { claim, outcome } = longestOf(postponements);
+    const keepsPlace = outcome.keepPlace && outcome.delay <= maxHoldMs;
+    const delayedUntilUs = (databaseNow(claim) + outcome.delay) * 1_000;
+    const claims = postponements.map((postponement) => postponement.claim);
+    await this.claimer.giveBack(claims, ({ wasDueAt }) => (keepsPlace ? wasDueAt : delayedUntilUs));
+    if (keepsPlace) slot?.returned(claim);
+    this.mayFallDue();
   }
 
   /**

@@ -9,8 +9,10 @@ import type { Reactions } from '../../recording/reactions/reactions';
 import type { Call } from '../send/call';
 import type { Thrown } from '../../core/thrown/describe-thrown';
 import { describeThrown } from '../../core/thrown/describe-thrown';
-import { decideSettlement, minRetryDelayMs, type Settlement } from '../settle/decide-settlement';
+import { decideSettlement, maxHoldMs, minRetryDelayMs, type Settlement } from '../settle/decide-settlement';
 import { HookedWrite, type OutcomeToWrite, type Settled, type Settler, type SettleResult } from '../settle/settler';
+import { tenantRateOf } from '../tenant-rates/tenant-rate';
+import type { TenantTurns } from '../tenant-rates/tenant-turns';
 import type { AttemptObserver } from './attempt-observer';
 import { sharesRetries } from './batches';
 import type { CallOutcomes, CallResult, DeliveredByHand } from './call-result';
@@ -88,6 +90,7 @@ export class Finisher {
 
   constructor(
     private readonly parts: FinisherParts,
+    private readonly turns: TenantTurns,
     private readonly workers: Workers,
   ) {
     this.returns = new ClaimReturns(parts.claimer, parts.holds, () => parts.observer.mayFallDue?.());
@@ -111,6 +114,8 @@ export class Finisher {
         return allReturned(call, 'postponed');
       case 'deferred':
         await this.returns.defer(call.first, result);
+        return allReturned(call, 'postponed');
+      case 'waitlisted':
         return allReturned(call, 'postponed');
       case 'abandoned':
         await this.returns.giveBack(call.claims);
@@ -153,7 +158,8 @@ export class Finisher {
         decisions.push(decide(call, claim, index, result, jitter, isCatchingUp));
       }
     }
-    this.updateHold(call, decisions, result);
+    const tenantHeld = this.updateHold(call, decisions, result);
+    if (tenantHeld) await tenantHeld;
 
     const breaksChain = result.returning !== undefined || call.lease.isProlonged || result.isStored;
     const afterwards = requested === 'chain' && breaksChain ? 'refill' : requested;
@@ -167,17 +173,27 @@ export class Finisher {
 
   /** Requeues the deliveries of a failed call without counting the attempt, and holds the handler if it asks to. */
   private async returnUncounted(call: Call, result: CallOutcomes): Promise<void> {
-    this.updateHold(call, [decide(call, call.first, 0, result, Math.random(), false)], result);
+    await this.updateHold(call, [decide(call, call.first, 0, result, Math.random(), false)], result);
     await (result.returning ? this.returns.returnAfterLease(call) : this.returns.returnToPlace(call));
   }
 
-  /** Holds the call's lane or ends its hold. In a batch, the delivery that asks for the longest hold decides. */
-  private updateHold({ channel, first }: Call, decisions: readonly Decision[], { times }: CallOutcomes): void {
-    if (decisions.length === 0 || !holdsLanes(channel)) return;
+  /**
+   * Holds the call's lane or ends its hold. In a batch, the delivery that asks for the longest hold decides. With
+   * `perSecondPerTenant`, the receiver's limit is that of the tenant, so only the tenant is held.
+   *
+   * @returns the write of a tenant's hold, which must end before the slot is refilled
+   */
+  private updateHold(call: Call, decisions: readonly Decision[], { times }: CallOutcomes): Promise<void> | undefined {
+    const { channel, first } = call;
+    if (decisions.length === 0 || !holdsLanes(channel)) return undefined;
+    const tenantRate = tenantRateOf(channel, first);
+    const tenantHoldMs = tenantRate ? Math.max(...decisions.map(holdMsOf)) : 0;
+    if (tenantRate && tenantHoldMs > 0) return this.turns.hold(call, tenantRate, tenantHoldMs);
     const { settlement } = decisions.reduce((longest, other) =>
       holdMsOf(other) > holdMsOf(longest) ? other : longest,
     );
     updateLaneHold(this.parts.holds, channel, first, settlement, times, this.workers.isStopping());
+    return undefined;
   }
 
   /** Returns the postponed deliveries of a call to the queue. */
@@ -186,7 +202,14 @@ export class Finisher {
     // A call that was postponed before it began has waited for a rate or a seat. A new admission step must set
     // `onlyThis` if its delay doesn't concern the whole lane.
     const isPaced = result.times === undefined;
-    await this.returns.postpone(postponements, { channel, startedAt: result.startedAt, isPaced, slot });
+    const tenantRate = isPaced ? undefined : tenantRateOf(channel, first);
+    if (tenantRate) {
+      const delaysMs = postponements.map(({ outcome }) => (outcome.onlyThis ? 0 : outcome.delay));
+      const holdMs = Math.min(maxHoldMs, Math.max(...delaysMs));
+      if (holdMs > 0) await this.turns.hold(call, tenantRate, holdMs);
+    }
+    const attempt = { channel, startedAt: result.startedAt, isPaced, isTenantHeld: tenantRate !== undefined, slot };
+    await this.returns.postpone(postponements, attempt);
     // A newer delivery may have waited for this attempt.
     if (hasLatestOnlyKey(first.delivery) && postponements[0]!.outcome.onlyThis) this.workers.onKeyFree(channel.name);
   }

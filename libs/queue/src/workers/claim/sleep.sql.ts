@@ -18,8 +18,10 @@ export const isBlocking = `(d.status || '' = 'failed'
  *   the others.
  *
  * $heads their ids · $most maximum number of deliveries
+ *
+ * @param blocks an SQL condition: the head `d` still blocks its key
  */
-export function sleepSql(schema: string): string {
+export function sleepSql(schema: string, blocks = isBlocking): string {
   const sleepersShareLane = `(
     SELECT sleeper.tenant = d.tenant AND sleeper.lane = d.lane
       FROM ${schema}.deliveries sleeper
@@ -39,7 +41,7 @@ head AS MATERIALIZED (
       SELECT d.id, d.tenant, d.lane, d.ordering_key
         FROM ${schema}.deliveries d
        WHERE d.id = given.id
-         AND ${isBlocking}
+         AND ${blocks}
          AND ${sleepersShareLane}
          FOR UPDATE SKIP LOCKED) d
 ),

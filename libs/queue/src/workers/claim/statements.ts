@@ -136,7 +136,12 @@ export const statements = {
     sql: (schema) => unparkSql(schema, false),
     isUniform: true,
   },
-  sleep: { name: 'deliveries_sleep', parameters: ['channel', 'heads', 'most'], sql: sleepSql, isUniform: true },
+  sleep: {
+    name: 'deliveries_sleep',
+    parameters: ['channel', 'heads', 'most'],
+    sql: (schema) => sleepSql(schema),
+    isUniform: true,
+  },
   makeReady: { name: 'deliveries_make_ready', parameters: ['channel', 'most'], sql: makeReadySql, isUniform: true },
 } as const satisfies Record<string, Statement>;
 

@@ -167,6 +167,10 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Runs one poll of a channel: for due deliveries, the state of schedules, and incoming deliveries. */
   private async poll(channel: string): Promise<void> {
     void this.workers.idlest(channel)?.poll();
+    if (channel === handlersChannel) {
+      // A later poll tries again, and the attempts of those handlers report a lasting error.
+      this.parts.waitlists.restartStalled(this.channels.get(channel)!).catch(() => undefined);
+    }
     this.ticker.refreshIfStale();
     if (!this.preparer.serves(channel) || this.pollingIncoming.has(channel)) return;
     this.pollingIncoming.add(channel);

@@ -117,7 +117,9 @@ export class Drain {
       // A lane that is held for a moment, such as one with a rate limit, has more to send. So has a handler that waits
       // for a seat, or for transactions that the permanent workers or another drain have.
       const holdEndsSoon =
-        this.rateHolds.isWaiting || workers.channels.some((name) => this.parts.holds.hasShortHold(name));
+        this.rateHolds.isWaiting ||
+        workers.runner.isTurnComing ||
+        workers.channels.some((name) => this.parts.holds.hasShortHold(name));
       const mustWait = expectsMore() || this.seats.isWaiting || holdEndsSoon || backloggedWorkers.length > 0;
       this.mayHaveDueWork ||= mustWait;
       if (!mustWait && workers.forChannel().every((worker) => worker.isIdle)) {

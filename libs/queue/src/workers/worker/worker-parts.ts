@@ -14,6 +14,7 @@ import { Claimer } from '../claim/claimer';
 import { HandlerSeats } from '../limits/handler-seats';
 import { SoloGate } from '../limits/solo-gate';
 import { Settler } from '../settle/settler';
+import { Waitlists } from '../tenant-rates/waitlists';
 
 /** The services that all workers of a process share. */
 export interface WorkerParts extends RunnerParts {
@@ -57,6 +58,7 @@ export function createWorkerParts(wiring: WorkerWiring): WorkerParts {
     backlog: new BacklogCheck(database, handlers, preparer, prepareIncoming),
     reactions,
     rates: new HandlerRates(database),
+    waitlists: new Waitlists(database),
     seats: new HandlerSeats(database, schema, options.pollInterval),
     gate: new SoloGate(wake),
     observer,

@@ -9,6 +9,7 @@ import { AttemptRunner } from '../attempt/attempt-runner';
 import { ChannelWorker } from './channel-worker';
 import { ClaimBackoff } from './claim-backoff';
 import { LaneScheduler } from './lane-scheduler';
+import { handlersChannel } from '../../core/delivery/handler-rows';
 import type { WorkerParts } from './worker-parts';
 import { Turns } from '../fairness/turns';
 
@@ -40,7 +41,10 @@ export class WorkerSet {
     private readonly parts: WorkerParts,
     private readonly wakeUps?: Pick<WakeUps, 'overflow'>,
   ) {
-    this.runner = new AttemptRunner(parts, this.shutdown, (channel) => this.idlest(channel)?.wake(['ordered']));
+    const onKeyFree = (channel: string): void => this.idlest(channel)?.wake(['ordered']);
+    // A scan of lanes also finds the deliveries with an ordering key that have become due.
+    const onTurn = (): void => this.idlest(handlersChannel)?.wake(['lane']);
+    this.runner = new AttemptRunner(parts, this.shutdown, onKeyFree, onTurn);
   }
 
   /** Creates the workers of a channel. They claim nothing until they are woken. */

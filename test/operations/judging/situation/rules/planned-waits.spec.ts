@@ -51,6 +51,29 @@ it.each<Case>([
   ['is not blamed if they reach less', perSecond, { running: 2, averageMs: 1_001 }, unexplained],
 ])('a rate limit %s', (_, settings, work, expected) => expect(verdict(settings, work)).toMatch(expected));
 
+const waitlists = { tenants: 2, waiting: 20, longest: 10, overdueMs: 0 };
+const perTenant = { perSecondPerTenant: 1 / 60, waitlists };
+const firstOfKeys = { ...waitlists, waiting: 4, longest: 2 };
+
+it.each<Case>([
+  [
+    'is a note, which the longest list ends',
+    perTenant,
+    {},
+    /^note: crm is limited to 1 run per minute for each tenant, which 2 tenants have reached\. 20 .* about 12:10\.$/,
+  ],
+  ['names the option once it is late', perTenant, old, /^warning late: .*Raise perSecondPerTenant/],
+  ['is a risk if it will outlast maxAge', { ...perTenant, maxAge: 15 * minuteMs }, {}, /^warning at_risk/],
+  ['counts what waits behind a key', { ...perTenant, waitlists: firstOfKeys, isOrdered: true }, {}, /about 12:10\.$/],
+  ['is not blamed if most wait for something else', { ...perTenant, waitlists: firstOfKeys }, {}, unexplained],
+  [
+    'is not blamed if turns go unused',
+    { ...perTenant, waitlists: { ...waitlists, overdueMs: 30_000 } },
+    {},
+    unexplained,
+  ],
+])('a rate for each tenant %s', (_, settings, work, expected) => expect(verdict(settings, work)).toMatch(expected));
+
 const full = { globalConcurrency: 2, takenSeats: 2 };
 const brief = { globalConcurrency: 4, makesProgress: true };
 

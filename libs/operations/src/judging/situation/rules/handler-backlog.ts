@@ -22,7 +22,9 @@ function drainTimeMs(works: readonly WaitingWork[]): number | undefined {
   const waiting = sumBy(works, (work) => work.waiting);
   const running = sumBy(works, (work) => work.running);
   const runMs = works[0]?.averageMs ?? 0;
-  const failsOrIsRateLimited = works.some(({ error, plan }) => error !== null || (plan?.perSecond ?? null) !== null);
+  const failsOrIsRateLimited = works.some(
+    ({ error, plan }) => error !== null || (plan?.perSecond ?? plan?.waitlists ?? null) !== null,
+  );
   if (runMs < minMeasurableRunMs || running === 0 || failsOrIsRateLimited) return undefined;
   return (waiting * runMs) / running;
 }

@@ -49,7 +49,8 @@ export const findPlannedWaits = (facts: Facts): PlannedWait[] =>
     const running = sumBy(works, (work) => work.running);
     const attemptMs = Math.max(...works.map(({ averageMs }) => averageMs ?? 0));
     const load = { works, channel, plan, waiting, running, attemptMs };
-    const explanation = explainBacklog(load, facts) ?? explainLongAttempt(load, facts.now);
+    const explanation =
+      explainTenantRate(load, facts.now) ?? explainBacklog(load, facts) ?? explainLongAttempt(load, facts.now);
     if (!explanation) return [];
     const finding: Finding = {
       kind: 'behind',
@@ -72,6 +73,24 @@ function explainLongAttempt({ works, plan, waiting, running }: HandlerLoad, now:
   const explanation = { since, running, until: addMs(since, plan.sendTimeout) };
   if (!works.some((work) => isLate(work, now))) return explanation;
   return waiting > running ? undefined : { ...explanation, reason: { type: 'late_attempt' } };
+}
+
+/**
+ * Explains a backlog by `perSecondPerTenant`, if most of it is on waitlists whose turns are being used. The longest
+ * list decides when it will be gone.
+ */
+function explainTenantRate(load: HandlerLoad, now: Date): WaitExplanation {
+  const { works, plan, waiting, running } = load;
+  const { perSecondPerTenant: perSecond, waitlists } = plan;
+  if (!perSecond || !waitlists || waitlists.overdueMs >= minQueuedMs) return undefined;
+  const waitedMs = ageMs(earliest(works.map(({ since }) => since)), now);
+  // Of an ordering key, only the first delivery is on a list.
+  const isMostListed = plan.isOrdered || waitlists.waiting >= (waiting - running) / 2;
+  if (waitedMs < minQueuedMs || !isMostListed) return undefined;
+  const longest = (waitlists.longest * (waiting - running)) / waitlists.waiting;
+  const drainMs = longest * rateIntervalMs(load, perSecond);
+  const pace = { type: 'tenant_rate_limit', perSecond, tenants: waitlists.tenants } as const;
+  return { until: addMs(now, drainMs), ...plannedFields(pace, drainOverrun(load, drainMs, 'perSecondPerTenant', now)) };
 }
 
 /** Explains a handler's backlog by a replay, its `globalConcurrency`, its rate limit, or a long `lateAfter`. */

@@ -4,7 +4,7 @@ import type { OverdueTick } from '../../../reading/schedule/schedules.sql';
 import type { Facts, LoopFacts, RunnerFacts } from '../facts/facts';
 
 /** The option that an operator has to raise to make a handler faster. */
-export type LimitingOption = 'concurrency' | 'globalConcurrency' | 'perSecond';
+export type LimitingOption = 'concurrency' | 'globalConcurrency' | 'perSecond' | 'perSecondPerTenant';
 
 /** A time limit that some deliveries of a handler will exceed at its present pace. */
 export interface Overrun {
@@ -17,6 +17,7 @@ export interface Overrun {
 export type Pace =
   | { readonly type: 'global_limit'; readonly runs: number }
   | { readonly type: 'rate_limit'; readonly perSecond: number }
+  | { readonly type: 'tenant_rate_limit'; readonly perSecond: number; readonly tenants: number }
   | { readonly type: 'replay'; readonly events: number; readonly capped: boolean; readonly perSecond: number | null };
 
 /**

@@ -19,6 +19,9 @@ export function wordPlannedBacklog({ handler, harm }: Judgement, pace: Pace | nu
 function paceText(pace: Pace): string {
   if (pace.type === 'global_limit') return `is limited to ${countText(pace.runs, 'run', 'runs')} at once`;
   if (pace.type === 'rate_limit') return `is limited to ${runRateText(pace.perSecond)}`;
+  if (pace.type === 'tenant_rate_limit') {
+    return `is limited to ${runRateText(pace.perSecond)} for each tenant, which ${countText(pace.tenants, 'tenant has', 'tenants have')} reached`;
+  }
   const events = `${pace.capped ? 'at least ' : ''}${countText(pace.events, 'event', 'events')}`;
   const limit = pace.perSecond === null ? '' : `, limited to ${runRateText(pace.perSecond)}`;
   return `is working through a replay of ${events}${limit}`;
