@@ -15,6 +15,8 @@ import { useApp } from '../../../support/fixture';
 import { startTestReceiver } from '../../../support/receiver';
 import { flushReports } from '../../../support/reports';
 import { gate, until } from '../../../support/until';
+import { publish } from '../../../support/webhooks/ordered-messages';
+import { SenderApp } from '../../../support/webhooks/sender-app';
 import { newKeyring, newSigningKey, startWebhooksApp } from '../../../support/webhooks/webhooks-app';
 import { enqueue } from '../../../support/channels/enqueue';
 import { scriptedChannel } from '../../../support/channels/scripted-channel';
@@ -207,6 +209,28 @@ it.each<[string, Partial<DeliveryHandlerOptions<number>>]>([
   expect(await awaitOutageEnd(app)).toEqual([]);
   expect(await offers(app)).toMatchObject([{ waiting: 3 }]);
   expect(await fixture.rows('backoff_due_at IS NOT NULL')).toEqual([]);
+});
+
+it('only the ordered webhook endpoint that is back catches up', async () => {
+  const deliveries = { channels: { webhooks: { retry: backoff } }, pollInterval: 200 };
+  const sender = fixture.keep(await SenderApp.start(database.url, { workers: true, deliveries }));
+  fixBackoff();
+  const [back, down] = [await sender.customer({ ordered: true }), await sender.customer({ ordered: true })];
+  for (const customer of [back, down]) {
+    customer.receiver.answer(() => 500);
+    await publish(sender, customer, 'a1', 'b1', 'c1');
+  }
+  await awaitWaiting(6);
+  await flushReports(sender.app);
+  await awaitFailing(database, 2);
+  await passMinutes(database, 2);
+
+  back.receiver.answer(() => 204);
+  await publish(sender, back, 'd1');
+
+  await fixture.reach(4);
+  expect(await waiting()).toBe(3);
+  expect(down.receiver.arrivals).toHaveLength(3);
 });
 
 it('the retries of the webhook outbox keep their times', async () => {
