@@ -217,12 +217,23 @@ CREATE TABLE delivery_handlers (
   settings jsonb NOT NULL,
   -- The handler subscribes to some event type, or an ended subscription has left incoming deliveries
   may_have_backlog boolean DEFAULT false NOT NULL,
+  -- Each application that has reported the handler
+  applications text[] DEFAULT '{}'::text[] NOT NULL,
+  -- Its first start with its present setting subscribe, or the end of its last subscription
+  started_at timestamp with time zone DEFAULT now() NOT NULL,
+  -- The application for whose events it has subscribed automatically, or is about to
+  recorded_by text,
+  -- Its subscription also covers the events from this time on
+  missed_since timestamp with time zone,
+  -- The progress of giving it those events. Null if none are left
+  backfill jsonb,
   CONSTRAINT delivery_handlers_pkey PRIMARY KEY (channel, destination)
 );
 -- For recording: the handlers for which fan_out runs
 CREATE INDEX delivery_handlers_fan_out_idx ON delivery_handlers USING btree (type) WHERE subscribed OR may_have_backlog;
 -- For recording: the subscribers of an event
 CREATE INDEX delivery_handlers_subscribed_idx ON delivery_handlers USING btree (type) WHERE subscribed;
+CREATE TRIGGER track_subscription BEFORE INSERT OR UPDATE OF subscribed, settings ON delivery_handlers FOR EACH ROW EXECUTE FUNCTION track_subscription();
 
 -- Lanes on hold, because the receiver asked for a pause or does not answer. Only workers and operators write it. After a hold has ended, the row stays until none of the lane's deliveries is parked
 CREATE TABLE delivery_lanes (
@@ -1975,6 +1986,103 @@ BEGIN
   RETURN has_hooks;
 END $function$;
 
+-- Subscribes the handlers that miss the events of another application. Processes call it after report_process
+CREATE OR REPLACE FUNCTION deliveries.review_subscriptions(process uuid)
+ RETURNS void
+ LANGUAGE plpgsql
+ STRICT SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
+AS $function$
+DECLARE
+  own "deliveries".delivery_processes;
+  automatic jsonb;
+BEGIN
+  IF NOT ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT'))
+       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
+                     AND (has_any_column_privilege(granted.oid, '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(granted.oid, '"deliveries".deliveries', 'INSERT')))) THEN RETURN; END IF;
+  SELECT * INTO own FROM "deliveries".delivery_processes p WHERE p.id = process;
+  -- Beside production, only production counts, so that a laptop leaves nothing behind.
+  IF NOT FOUND OR NOT own.is_production AND EXISTS (SELECT FROM "deliveries".delivery_processes p WHERE p.is_production) THEN RETURN; END IF;
+
+  UPDATE "deliveries".delivery_handlers SET applications = applications || own.application WHERE ctid = ANY (ARRAY (
+    SELECT h.ctid FROM "deliveries".delivery_handlers h
+     WHERE own.application <> ALL (h.applications) AND own.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'name', h.name))
+       FOR UPDATE SKIP LOCKED));
+  IF NOT EXISTS (SELECT FROM "deliveries".delivery_processes p WHERE p.application <> own.application)
+     AND NOT EXISTS (SELECT FROM "deliveries".delivery_handlers h WHERE h.recorded_by IS NOT NULL) THEN RETURN; END IF;
+  automatic := jsonb_build_object('subscribe', 'automatic', 'isProduction', own.is_production);
+
+  -- The option subscribe: false ends an automatic subscription, and a recorder that gets the handler ends the wait for one.
+  UPDATE "deliveries".delivery_handlers h SET subscribed = false, recorded_by = NULL, missed_since = NULL
+   WHERE h.recorded_by IS NOT NULL
+     AND CASE WHEN h.subscribed THEN h.settings @> (automatic || '{"subscribe": false}')
+              ELSE (h.recorded_by = ANY (h.applications) OR EXISTS (
+         SELECT FROM "deliveries".delivery_processes host
+          WHERE host.application = h.recorded_by AND host.is_production = own.is_production
+            AND host.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'name', h.name)))) END;
+
+  -- If its application runs on without it, as after a rollback, the handler's return counts as its first start.
+  UPDATE "deliveries".delivery_handlers h SET settings = h.settings - 'subscribe'
+   WHERE NOT h.subscribed AND h.type IS NOT NULL AND h.settings @> automatic AND h.application = own.application
+     AND NOT own.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'destination', h.destination))
+     AND NOT EXISTS (SELECT FROM "deliveries".delivery_processes p
+                      WHERE (p.live_until > now() OR p.started_at >= own.started_at)
+                        AND p.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'destination', h.destination)));
+
+  -- A handler takes all of its event types at once, because they share its ordering keys. A report's times can be early by its duration.
+  UPDATE "deliveries".delivery_handlers h
+     SET recorded_by = missed.application,
+         missed_since = greatest(h.started_at, (SELECT min(p.started_at) FROM "deliveries".delivery_processes p WHERE p.application = missed.application))
+    FROM (SELECT DISTINCT ON (channel, name) * FROM (
+      SELECT h.channel, h.name, p.application, p.started_at
+        FROM "deliveries".delivery_handlers h JOIN "deliveries".delivery_processes p ON p.application <> ALL (h.applications) AND p.recorded ? h.type
+       WHERE NOT h.subscribed AND h.type IS NOT NULL AND h.settings @> automatic AND h.recorded_by IS NULL AND p.is_production = own.is_production
+         AND p.started_at + (p.recorded->h.type->>'last')::float8 * interval '1 s' > h.started_at - interval '3 s'
+         AND NOT (p.application = ANY (h.applications) OR EXISTS (
+         SELECT FROM "deliveries".delivery_processes host
+          WHERE host.application = p.application AND host.is_production = own.is_production
+            AND host.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'name', h.name))))
+       UNION ALL
+      SELECT h.channel, h.name, h.recorded_by, '-infinity' FROM "deliveries".delivery_handlers h WHERE h.recorded_by IS NOT NULL
+    ) recorders ORDER BY channel, name, started_at) missed
+   WHERE h.channel = missed.channel AND h.name = missed.name AND NOT h.subscribed AND h.type IS NOT NULL AND h.settings @> automatic AND h.recorded_by IS NULL;
+
+  -- Production waits, because a deployment in which the worker comes first looks the same.
+  UPDATE "deliveries".delivery_handlers h SET subscribed = true
+   WHERE NOT h.subscribed AND h.type IS NOT NULL AND h.settings @> automatic AND h.recorded_by IS NOT NULL
+     AND EXISTS (SELECT FROM "deliveries".delivery_handlers sibling
+                  WHERE sibling.channel = h.channel AND sibling.name = h.name AND sibling.recorded_by IS NOT NULL
+                    AND (sibling.subscribed OR NOT own.is_production OR sibling.started_at <= now() - interval '15 minutes'))
+     AND EXISTS (SELECT FROM "deliveries".delivery_processes p
+                  WHERE p.is_production = own.is_production AND p.live_until > now() AND p.may_send AND p.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'destination', h.destination, 'runs', true))
+                    AND NOT EXISTS (
+             SELECT FROM "deliveries".delivery_processes recorder, jsonb_to_recordset(recorder.handlers) AS other (name text, type text)
+              WHERE recorder.application = h.recorded_by AND recorder.live_until > now()
+                AND p.handlers @> jsonb_build_array(jsonb_build_object('name', h.name, 'type', other.type))
+                AND NOT p.handlers @> jsonb_build_array(jsonb_build_object('name', other.name))
+                AND EXISTS (SELECT FROM "deliveries".delivery_processes earlier
+                             WHERE earlier.application = p.application AND earlier.handlers @> jsonb_build_array(jsonb_build_object('name', other.name)))));
+END $function$;
+
+-- Stores the progress of giving a handler the events that it has missed. Null ends that
+CREATE OR REPLACE FUNCTION deliveries.save_backfill(of_channel text, destinations text[], progress jsonb)
+ RETURNS void
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'UPDATE') THEN
+    RAISE EXCEPTION 'permission denied for table deliveries' USING ERRCODE = 'insufficient_privilege';
+  END IF;
+  UPDATE "deliveries".delivery_handlers h SET backfill = progress
+   WHERE h.channel = of_channel AND h.destination = ANY (destinations) AND h.backfill IS NOT NULL;
+END $function$;
+
 -- Stores and returns the rows that are new, or whose version follows the stored one. Does nothing for a role that may not send
 CREATE OR REPLACE FUNCTION deliveries.save_schedules(cursors jsonb, of_application text)
  RETURNS SETOF delivery_schedules
@@ -2094,6 +2202,29 @@ BEGIN
            WHERE s.handler = of_handler AND o.lasts);
 END $function$;
 
+CREATE OR REPLACE FUNCTION deliveries.track_subscription()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SET search_path TO 'pg_catalog', 'pg_temp'
+AS $function$
+BEGIN
+  IF TG_OP = 'INSERT' THEN
+    -- This saves review_subscriptions an update of each new row.
+    IF NEW.applications = '{}' AND NEW.settings->'isProduction' = to_jsonb(EXISTS (SELECT FROM "deliveries".delivery_processes p WHERE p.is_production)) THEN
+      NEW.applications := ARRAY[NEW.application];
+    END IF;
+  ELSIF NEW.subscribed AND NOT OLD.subscribed AND NEW.missed_since IS NOT NULL THEN
+    NEW.backfill := '{}';
+  ELSIF NOT NEW.subscribed AND (OLD.subscribed OR ARRAY[NEW.settings->'subscribe', NEW.settings->'isProduction', NEW.settings->'isRetired'] IS DISTINCT FROM ARRAY[OLD.settings->'subscribe', OLD.settings->'isProduction', OLD.settings->'isRetired']) THEN
+    NEW.started_at := now();
+    NEW.recorded_by := NULL;
+    NEW.missed_since := NULL;
+    NEW.backfill := NULL;
+  END IF;
+  IF NEW.settings @> '{"subscribe": true}' THEN NEW.recorded_by := NULL; END IF;
+  RETURN NEW;
+END $function$;
+
 -- Takes the lock under which the incoming deliveries of a handler are prepared, if it is free
 CREATE OR REPLACE FUNCTION deliveries.try_preparing(of_channel text, handler text)
  RETURNS boolean
@@ -2109,6 +2240,7 @@ CREATE OR REPLACE FUNCTION deliveries.unsubscribe_handler(handler text)
  LANGUAGE plpgsql
  SECURITY DEFINER
  SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
 AS $function$
 BEGIN
   IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'UPDATE') THEN
@@ -2119,12 +2251,14 @@ BEGIN
      AND NOT EXISTS (SELECT FROM "deliveries".delivery_processes p
                       WHERE p.live_until > now() AND p.may_send
                         AND p.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'name', h.name, 'runs', true)));
+  -- An automatic subscription stays while the handler runs and its recorder lacks it, because it would only come back.
   RETURN QUERY
   UPDATE "deliveries".delivery_handlers h SET subscribed = false
    WHERE h.name = handler AND h.subscribed
      AND NOT EXISTS (SELECT FROM "deliveries".delivery_processes p
-                      WHERE p.live_until > now() AND p.may_send
-                        AND p.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'destination', h.destination, 'subscribed', true)))
+                      WHERE p.live_until > now() AND p.may_send AND p.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'destination', h.destination, 'subscribed', true))
+                         OR h.recorded_by IS NOT NULL AND h.recorded_by <> ALL (h.applications) AND h.settings @> '{"subscribe": "automatic"}'
+                        AND p.live_until > now() AND p.may_send AND p.handlers @> jsonb_build_array(jsonb_build_object('channel', h.channel, 'destination', h.destination, 'runs', true)))
   RETURNING h.type;
 END $function$;
 

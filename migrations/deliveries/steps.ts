@@ -61,6 +61,7 @@ import { retentionsStep } from './0068-retentions';
 import { knownApplicationsStep } from './0069-known-applications';
 import { endedKeysStep } from './0070-ended-keys';
 import { waitlistsStep } from './0071-waitlists';
+import { automaticSubscriptionsStep } from './0072-automatic-subscriptions';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -146,6 +147,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   knownApplicationsStep,
   endedKeysStep,
   waitlistsStep,
+  automaticSubscriptionsStep,
 ];
 
 /** The schema version that this release requires. */

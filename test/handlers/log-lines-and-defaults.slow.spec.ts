@@ -52,7 +52,7 @@ it('lists handlers for an event that has none', async () => {
   await until('it is logged', () => entries.some((each) => String(each).includes('order_lost')));
   expect(entries).toContain(
     'Event "order_lost" caused no delivery. record calls only the handlers of this application (crm). ' +
-      'If another application has one for this event, import its module here too, or let its handlers subscribe.',
+      'A handler in another application gets the events from its first start on.',
   );
 });
 

@@ -83,6 +83,7 @@ const frozen: string[] = [
   '69 DeliveriesRememberApplications1770595200000 aeb8b937699dc479035542d8b5771009',
   '70 DeliveriesFreeEndedKeys1770681600000 306bbaa47c20a1e9677786e52cbea615',
   '71 DeliveriesAddWaitlists1770768000000 92e72c75c974ba19dc5075dac398bb7a',
+  '72 DeliveriesSubscribeAutomatically1770854400000 dfe1dff6133dbe632dd6bea0cf00a982',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -154,7 +154,6 @@ export class DeliveryHandlers implements OnModuleInit {
     this.requireModules();
     checkReactions(this.known.local);
     checkBuiltInEvents(this.known.local);
-    this.refuseSubscribedDedupeKeys();
     const { name, handlers: { byName = {} } = {} } = this.queue.options;
     checkOverrides(byName, this.known.local, () => handlerNamesOnTokens(this.discovery, name));
     this.checkSchedules();
@@ -236,16 +235,6 @@ export class DeliveryHandlers implements OnModuleInit {
     throw new HandlerDefinitionError(
       `Handler "${handler.name}" (${handler.place}): batchSize needs a tenant, because handlers.around sees only the first payload of ` +
         `a batch. If it sets a context for a customer, ${cure}. Otherwise, write tenant: 'all'.`,
-    );
-  }
-
-  /** Throws if a handler has a `dedupeKey` in an application that subscribes. */
-  private refuseSubscribedDedupeKeys(): void {
-    const handler = this.known.local.find(({ hasDedupeKey }) => hasDedupeKey);
-    if (!handler || !this.queue.options.handlers?.subscribe) return;
-    throw new HandlerDefinitionError(
-      `Handler "${handler.name}" (${handler.shown.method}): dedupeKey cannot be combined with handlers.subscribe, because other applications ` +
-        "record their events without the handler's options. Remove it, or import the handler where its events are recorded instead of subscribing.",
     );
   }
 

@@ -78,7 +78,7 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
   readonly latestOnly?: (payload: Payload) => string | number | null | undefined;
   /**
    * Runs the handler only for the first event with this key, until that delivery is deleted. Return null for an event
-   * that always runs. Not with `latestOnly`, `gaveUp`, `emailSent` or `handlers.subscribe`.
+   * that always runs. Not with `latestOnly`, `gaveUp` or `emailSent`.
    */
   readonly dedupeKey?: (payload: Payload) => string | number | null | undefined;
   /**

@@ -113,7 +113,7 @@ it('preparing and looking for mismatches read about as much of a long backlog as
   const api = await fixture.start('api');
   const statements: [string, unknown[]][] = [
     [waitingHandlersSql('deliveries'), [['handlers'], ['crm']]],
-    [backlogFrontSql.text('deliveries'), ['handlers', 'crm', 100, []]],
+    [backlogFrontSql.text('deliveries'), ['handlers', 'crm', 100, [], true]],
     [checkBacklogSql.text('deliveries'), ['handlers', 'crm', ['crm (order_paid)'], [randomUUID()], [0]]],
     [factsSql('deliveries'), []],
   ];
@@ -147,7 +147,7 @@ it('preparing a latestOnly event reads only its own key', async () => {
   const ids = (await fixture.rows()).slice(0, 10).map(({ id }) => id);
   const read = await worker.module.get(OwnDatabase).transaction(async (run) => {
     await run(`SELECT ${transactionSettingsSql}, deliveries.note_purge('handlers', '"ada"')`);
-    await run(keepNewestSql.text('deliveries'), ['handlers', ids, ids.map(() => '9000000000000000'), true]);
+    await run(keepNewestSql.text('deliveries'), ['handlers', ids, ids.map(() => '9000000000000000'), true, true]);
     await run(applyPurgesSql.text('deliveries'), ['handlers', ids, []]);
     return run<{ keys: number }>(
       `SELECT pg_stat_get_xact_tuples_returned('deliveries.delivery_orderings_pkey'::regclass)::integer AS keys`,

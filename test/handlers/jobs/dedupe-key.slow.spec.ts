@@ -174,13 +174,12 @@ it('holds while the subscription of an earlier deployment is still stored', asyn
   expect(await drain()).toEqual({ orderingKey: [0, 2] });
 });
 
-it.each<[string, unknown, object, object]>([
-  ['latestOnly', asked, { latestOnly: dedupeKey }, {}],
-  ['scheduled(…)', scheduled('@daily'), {}, {}],
-  ['received(…)', received('stripe'), {}, {}],
-  ['gaveUp(…)', gaveUp(asked, 'refund'), {}, {}],
-  ['handlers.subscribe', asked, {}, { handlers: { subscribe: true } }],
-])('stops the start together with %s', async (other, event, options, moduleOptions) => {
-  const started = fixture.start([noting(event, 'wrong', { dedupeKey, ...options })], moduleOptions);
+it.each<[string, unknown, object]>([
+  ['latestOnly', asked, { latestOnly: dedupeKey }],
+  ['scheduled(…)', scheduled('@daily'), {}],
+  ['received(…)', received('stripe'), {}],
+  ['gaveUp(…)', gaveUp(asked, 'refund'), {}],
+])('stops the start together with %s', async (other, event, options) => {
+  const started = fixture.start([noting(event, 'wrong', { dedupeKey, ...options })]);
   await expect(started).rejects.toThrow(`"wrong" (Provider.handle): dedupeKey cannot be combined with ${other}`);
 });

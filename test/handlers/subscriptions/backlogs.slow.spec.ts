@@ -353,7 +353,10 @@ describe('events keep the order of their commits', () => {
     ['orderingKey', ordered, ['1', '2', '3']],
   ])('when a handler with %s and a backlog moves into the recording application', async (_, options, expected) => {
     await (await fixture.start('worker', [reminders([reminderSet], options)], subscribe)).close();
-    const api = await fixture.start('api', [reminders(bothEvents, options)], { workers: 0 });
+    const api = await fixture.start('api', [reminders(bothEvents, options)], {
+      workers: 0,
+      handlers: { subscribe: false },
+    });
     await drain(api);
     await record(api, set('1'));
     await record(api, moved('2'));

@@ -60,8 +60,9 @@ describe('a purge', () => {
   });
 });
 
-describe('missed events', () => {
+describe('missed events of an application that has dropped the handler', () => {
   async function miss(handler = crm) {
+    await (await fixture.start('api', [handler], { workers: 0 })).close();
     const [worker, api] = [await fixture.start('worker', [handler]), await fixture.start('api')];
     await record(api, ...orders(1));
     await report(api);

@@ -60,8 +60,10 @@ describe('events that are recorded without a handler of another process', () => 
   const warnings = () => fixture.logged('does not get the events');
   const inProduction = () => jest.replaceProperty(process, 'env', { ...process.env, NODE_ENV: 'production' });
 
-  it('are reported at once outside production', async () => {
+  it('are reported at once for a process outside production, beside a worker in production', async () => {
+    const env = inProduction();
     await fixture.start('worker', [crm]);
+    env.restore();
     await record(await fixture.start('api'), ...orders(60));
     await until('the log warns', () => warnings().length);
     expect(warnings()).toEqual([
@@ -69,9 +71,10 @@ describe('events that are recorded without a handler of another process', () => 
     ]);
   });
 
-  it('are reported after 15 minutes in production, across restarts, until the application has the handler', async () => {
+  it('are reported after 15 minutes for an application that has dropped the handler, until it has it again', async () => {
     inProduction();
     const worker = await fixture.start('worker', [crm]);
+    await (await fixture.start('api', [crm], { workers: 0 })).close();
     for (let starts = 0; starts < 2; starts += 1) {
       const api = await fixture.start('api');
       await record(api, ...orders(1));

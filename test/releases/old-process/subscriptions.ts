@@ -1,6 +1,7 @@
 import { handlerOf, orderPaid } from '../../support/handlers/handlers';
-import { subscribe, useApplications } from '../../support/handlers/named-applications';
+import { report, subscribe, useApplications } from '../../support/handlers/named-applications';
 import type { StartOld } from '../../support/releases/release-process';
+import { until } from '../../support/until';
 import { record } from '../../support/fixture';
 
 const crm = handlerOf(
@@ -42,5 +43,17 @@ export function testSubscriptions(start: StartOld): void {
     expect(await old.ask(['5'])).toMatchObject({ complete: true, failed: 0 });
     await fixture.reach(0, 'pending');
     expect([await handledBy('crm'), await handledBy('own')]).toEqual(['12345', own]);
+  });
+
+  it('records for a handler that subscribes automatically', async () => {
+    await fixture.database.query('CREATE TABLE handled (id serial, handler text, order_id text)');
+    const worker = await fixture.start('worker', [crm]);
+    const old = await start('orders.hosted', [fixture.database.url, 'own']);
+    fixture.onCleanup(old.stop);
+    await old.ask(['1', '2']);
+    await report(worker);
+    await old.ask(['3']);
+    await until('the worker has handled all', async () => (await handledBy('crm')).length === 3);
+    expect([await handledBy('crm'), await handledBy('own')]).toEqual(['123', '123']);
   });
 }

@@ -19,6 +19,7 @@ export const handlerModel = modelOf<HandlerView>('HandlerModel', {
   senders: described(listOf(text), 'Of the inbox'),
   schedule: orNull(scheduleModel),
   subscribed: flag,
+  subscribedFor: described(orNull(text), 'The application for whose events it has subscribed automatically'),
   /** Whether a live process reports that it runs the handler. */
   hasWorker: flag,
   settings: described(anyObject, 'Its options, with durations in ms'),

@@ -49,12 +49,13 @@ function handlerRow(handler: HandlerView): unknown[] {
   const { name, channel, label, running, due, retrying, scheduled, failed, capped, averageMs, schedule } = handler;
   const nextRun = schedule && (schedule.off ? 'off' : `next at ${schedule.nextAt.toISOString()}`);
   const when = nextRun ? [nextRun] : timingTexts(handler);
+  const subscription = handler.subscribedFor === null ? [] : ['subscribed automatically'];
   return [
     channel === emailHandlersChannel ? `${name} (email)` : name,
     label,
     ...[running, due, retrying, scheduled, failed].map((count) => (capped && count > 0 ? `about ${count}` : count)),
     lastHourText(handler),
     averageMs === null ? null : durationText(averageMs),
-    [...handler.events.map(eventText), ...otherTriggerTexts(handler), ...when].join(', ') || null,
+    [...handler.events.map(eventText), ...otherTriggerTexts(handler), ...when, ...subscription].join(', ') || null,
   ];
 }

@@ -4,7 +4,6 @@ import { Doctor } from '../../../../libs/operations/src';
 import { startRelay } from '../../../support/servers/relay';
 import { asApplication, subscribe } from '../../../support/handlers/named-applications';
 import { startApp, startDeliveriesApp, testPace } from '../../../support/deliveries-app';
-import { until } from '../../../support/until';
 import { bug, emailHandler, handler, pace, withEmail } from './application';
 import { useSite } from './site';
 
@@ -20,8 +19,9 @@ async function expectEverywhere(severity: string, words: string): Promise<void> 
   expect(complaints.map(({ text, action }) => `${text} ${action}`)).toEqual([expect.stringMatching(words)]);
 }
 
-it('warns that an application records events without the handler of another, until they are replayed', async () => {
+it('warns that an application records events for a handler that it has dropped, until they are replayed', async () => {
   await asApplication('worker', () => site.deploy([crm]));
+  await (await startDeliveriesApp(site.database.url, [crm], { run: [] })).close();
   await site.pass(12, () => site.sell(20, site.outsider));
   await expectEverywhere('warning', '.*crm.*does not get the events.*subscribe: true');
   site.expectAlert('alertname="DeliveriesWorkAtRisk",handler="crm"');
@@ -29,24 +29,6 @@ it('warns that an application records events without the handler of another, unt
   await expectEverywhere('warning', '.*crm.*has subscribed.*replay --handler crm');
   await site.app.operations.replay({ handler: 'crm' }, { actor: 'test' });
   await site.expectRecovery();
-});
-
-it('stops warning of a script without the handler once the printed replay has run', async () => {
-  const seed = async (): Promise<void> => {
-    const script = await asApplication('seed', () => startDeliveriesApp(site.database.url, [], { run: [] }));
-    await site.sell(100, script);
-    await script.close();
-  };
-  await asApplication('worker', () => site.deploy([crm]));
-  await seed();
-  await site.pass(12);
-  site.expectAlert('alertname="DeliveriesWorkAtRisk",handler="crm"');
-  const from = new Date(/--from ([^"]+)/.exec((await site.lines())[0]!)![1]!);
-  await site.app.operations.replay({ handler: 'crm', from }, { actor: 'test' });
-  await until('all are replayed', async () => (await site.database.query('SELECT FROM done')).length === 100);
-  await site.expectRecovery();
-  await seed();
-  await site.expectLines(/^warning: crm misses events/);
 });
 
 it('warns that two environments share the tables', async () => {

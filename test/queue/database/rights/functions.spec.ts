@@ -35,6 +35,7 @@ const schedule = (name: string): string =>
 /** For each `SECURITY DEFINER` function that writes: arguments with which it changes the rows of `beforeAll`. */
 const writingCalls: Record<string, string> = {
   drop_ended_streaks: '10',
+  lock_or_free_keys: `'[{"id": "${randomUUID()}", "channel": "handlers", "dedupe_key": "ended"}]'`,
   mark_schedules: `'[{"channel": "handlers", "name": "nightly", "version": 1, "mark": "off"}]'`,
   next_incoming_ordinal: '',
   note_backlogs: '',
@@ -50,19 +51,23 @@ const writingCalls: Record<string, string> = {
   report_process: `'${report(randomUUID())}'`,
   report_retentions: `'${processId}', '{"mail failed": "1000"}'`,
   report_shutdown_hooks: `'${processId}', true`,
+  review_subscriptions: `'${processId}'`,
+  save_backfill: `'handlers', '{"crm (order_paid)"}', NULL`,
   save_schedules: `'${schedule('hourly')}', 'shop'`,
   take_seat: `'crm', 1, '${deliveryId}', gen_random_uuid(), '{}'`,
   unsubscribe_handler: `'crm'`,
   webhook_order_at_commit: `'{${deliveryId}}'`,
 };
 
-/** The functions that change deliveries that exist, or how they are sent, and the one for dedupe keys. */
+/** The functions that change deliveries that exist, or how they are sent, and those for dedupe keys. */
 const onlyForSenders = [
   'drop_ended_streaks',
+  'lock_or_free_keys',
   'mark_schedules',
   'note_purge',
   'purge_repeats',
   'record_repeats',
+  'save_backfill',
   'save_schedules',
   'take_seat',
   'unsubscribe_handler',
@@ -76,8 +81,11 @@ beforeAll(() =>
     SELECT deliveries.report_process('${report(processId)}');
     SELECT deliveries.report_event_retention('${processId}', 2000);
     SELECT deliveries.save_schedules('${schedule('nightly')}', 'shop');
-    INSERT INTO deliveries.delivery_handlers (channel, destination, name, type, subscribed, application, settings)
-    VALUES ('handlers', 'crm (order_paid)', 'crm', 'order_paid', true, 'shop', '{}');
+    INSERT INTO deliveries.delivery_handlers (channel, destination, name, type, subscribed, application, settings, backfill)
+    VALUES ('handlers', 'crm (order_paid)', 'crm', 'order_paid', true, 'shop', '{}', '{}');
+    UPDATE deliveries.delivery_processes SET handlers = '[{"channel": "handlers", "name": "crm"}]';
+    INSERT INTO deliveries.deliveries (id, event_id, channel, destination, payload, status, dedupe_key, due_at, created_at, settled_at)
+    VALUES (gen_random_uuid(), gen_random_uuid(), 'handlers', 'crm (order_paid)', '{}', 'succeeded', 'ended', now(), now(), now());
     INSERT INTO deliveries.delivery_repeats
     VALUES ('${eventId}', '${processId}', 'handlers', 'crm', '${deliveryId}', deliveries.hashed_recipient('{"id": 1}'));
     INSERT INTO deliveries.delivery_streaks VALUES ('${deliveryId}', 'handlers', now(), 1, false, 'timeout')`),
@@ -163,7 +171,7 @@ describe('the functions that run with the rights of their owner', () => {
 
   // The application switches roles in its transactions, but our own connections keep the role of the login.
   it('store the reports of a login that may record only after SET ROLE', async () => {
-    const reports = Object.keys(writingCalls).filter((name) => /^(report_|note_backlogs)/.test(name));
+    const reports = Object.keys(writingCalls).filter((name) => /^(report_|review_|note_backlogs)/.test(name));
     expect(await functionsThatWrite(`SET SESSION AUTHORIZATION ${gateway}`)).toEqual(reports);
   });
 
@@ -174,7 +182,7 @@ describe('the functions that run with the rights of their owner', () => {
       SET LOCAL ROLE ${analyst}; COMMIT`);
     expect(
       await database.query(
-        `SELECT ordinal = last_value AS counted FROM deliveries.deliveries, deliveries.incoming_order`,
+        `SELECT ordinal = last_value AS counted FROM deliveries.deliveries, deliveries.incoming_order WHERE status = 'pending'`,
       ),
     ).toEqual([{ counted: true }]);
   });

@@ -21,8 +21,12 @@ function attemptsText({ maxAttempts = Infinity, retry }: HandlerSettings): strin
   return limit === Infinity ? 'No limit' : numberText(limit);
 }
 
+/** Describes a subscription, and the application that has caused it if it was automatic. */
+const subscriptionText = (application: string | null): HtmlValue =>
+  html`Gets the events of all applications${application !== null && html`. Subscribed automatically, because ${bidiIsolated(application)} records them`}`;
+
 /** Renders the card with a handler's effective options, under the names that they have in code. */
-export function settingsCard({ application, schedule, subscribed, settings }: HandlerView): Html {
+export function settingsCard({ application, schedule, subscribed, subscribedFor, settings }: HandlerView): Html {
   const { method, delay, perSecond, concurrency, globalConcurrency, sendTimeout, retry, maxAge, lateAfter } = settings;
   const isComplete = sendTimeout !== undefined;
   const options: Readonly<Record<string, HtmlValue>> = {
@@ -46,7 +50,7 @@ export function settingsCard({ application, schedule, subscribed, settings }: Ha
     retry: retry && settings.maxAttempts !== 1 && retryText(retry),
     maxAge: maxAge && `Gives up after ${settingText(maxAge)}`,
     lateAfter: lateAfter && `Warns after ${settingText(lateAfter)}`,
-    subscribe: subscribed && 'Gets the events of all applications',
+    subscribe: subscribed && subscriptionText(subscribedFor),
   };
   return card(
     { title: 'Settings' },

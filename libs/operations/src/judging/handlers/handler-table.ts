@@ -36,7 +36,7 @@ type HandlerRuns = Pick<HandlerView, 'lastHour' | 'averageMs' | 'lastRunAt'>;
 /** The fields of a handler that come from what processes have reported about its code. */
 type HandlerDeclaration = Pick<
   HandlerView,
-  'application' | 'events' | 'senders' | 'subscribed' | 'hasWorker' | 'settings'
+  'application' | 'events' | 'senders' | 'subscribed' | 'subscribedFor' | 'hasWorker' | 'settings'
 >;
 
 /** The table of all handlers: those that a process has reported, and any other with unfinished deliveries. */
@@ -124,7 +124,15 @@ const indexByHandler = <T extends HandlerKey>(all: readonly T[]): Map<string, T>
 /** Returns the events, senders and settings that a handler declares. They are empty if no process has reported it. */
 function handlerDeclaration(handler: ListedHandler | undefined): HandlerDeclaration {
   if (!handler) {
-    return { application: null, events: [], senders: [], subscribed: false, hasWorker: false, settings: {} };
+    return {
+      application: null,
+      events: [],
+      senders: [],
+      subscribed: false,
+      subscribedFor: null,
+      hasWorker: false,
+      settings: {},
+    };
   }
   const { application, destinations, otherDestinations, subscriptions, isRun } = handler;
   return {
@@ -132,6 +140,7 @@ function handlerDeclaration(handler: ListedHandler | undefined): HandlerDeclarat
     events: [...new Set([...Object.keys(destinations), ...subscriptions])].toSorted(),
     senders: otherDestinations.flatMap((destination) => inboxSenderOf(destination) ?? []),
     subscribed: subscriptions.length > 0,
+    subscribedFor: handler.subscribedFor,
     hasWorker: isRun,
     settings: handlerSettings(handler),
   };

@@ -21,6 +21,8 @@ export interface HandlerView {
   readonly senders: readonly string[];
   readonly schedule: ScheduleView | null;
   readonly subscribed: boolean;
+  /** The application for whose events the handler has subscribed automatically, or null if it hasn't. */
+  readonly subscribedFor: string | null;
   /** Whether a live process reports that it runs the handler. */
   readonly hasWorker: boolean;
   readonly settings: HandlerSettings;

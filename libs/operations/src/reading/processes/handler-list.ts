@@ -23,6 +23,8 @@ export interface ListedHandler {
   readonly otherDestinations: readonly string[];
   /** The event types that it subscribes to. */
   readonly subscriptions: readonly string[];
+  /** The application for whose events it has subscribed automatically. */
+  readonly subscribedFor: string | null;
   /** Whether a live process runs it. */
   readonly isRun: boolean;
   readonly latestOnly: boolean;
@@ -42,12 +44,13 @@ SELECT h.channel, h.name, min(h.application) AS application, bool_or(h."isRun") 
                   FILTER (WHERE h.type IS NULL AND h.is_current), '[]') AS "otherDestinations",
        jsonb_agg(h.settings) FILTER (WHERE h.is_current) -> 0 AS settings,
        coalesce(jsonb_agg(h.type ORDER BY h.type) FILTER (WHERE h.subscribed), '[]') AS subscriptions,
+       min(h.recorded_by) FILTER (WHERE h.subscribed) AS "subscribedFor",
        bool_or(h.is_current AND h.settings @> '{"latestOnly": true}') AS "latestOnly",
        jsonb_agg(h.settings->'timing') FILTER (WHERE h.is_current AND h.settings ? 'timing') -> 0 AS timing
   FROM (SELECT *, "isRun" = bool_or("isRun") OVER (PARTITION BY channel, name) AS is_current
           FROM jsonb_to_recordset(${schema}.stored_handlers())
             AS h (channel text, name text, type text, destination text, application text, subscribed boolean,
-                  settings jsonb, "isRun" boolean)) h
+                  recorded_by text, settings jsonb, "isRun" boolean)) h
  GROUP BY h.channel, h.name
  ORDER BY h.name, h.channel`;
 

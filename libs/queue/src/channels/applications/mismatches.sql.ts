@@ -103,7 +103,12 @@ SELECT ${epochSecondsSql('now()')} AS now,
        (SELECT coalesce(json_object_agg(build, handlers), '{}')
           FROM (SELECT DISTINCT ON (build) build, handlers FROM process) p) AS builds,
        (SELECT coalesce(json_agg(h), '[]')
-          FROM (SELECT channel, destination FROM ${schema}.delivery_handlers WHERE subscribed) h) AS subscribed,
+          FROM (SELECT channel, destination, ${epochSecondsSql('missed_since')} AS "missedSince"
+                  FROM ${schema}.delivery_handlers WHERE subscribed) h) AS subscribed,
+       (SELECT coalesce(json_agg(h), '[]')
+          FROM (SELECT channel, destination, applications, settings->'subscribe' AS subscribe,
+                       settings->'isProduction' AS "isProduction"
+                  FROM ${schema}.delivery_handlers WHERE NOT subscribed) h) AS unsubscribed,
        (SELECT coalesce(json_agg(h), '[]')
           FROM (SELECT channel, destination FROM ${schema}.delivery_handlers
                  WHERE settings->>'latestOnly' = 'true') h) AS "latestOnly",
@@ -144,6 +149,15 @@ export interface ReportedHandler extends HandlerDestination {
   readonly subscribed: boolean;
 }
 
+/** A handler without a subscription, and what decides whether it gets one. */
+export interface UnsubscribedHandler extends HandlerDestination {
+  /** The applications that have ever reported it. */
+  readonly applications: readonly string[];
+  /** The option `handlers.subscribe` of the processes that run it. Null for those of the last release. */
+  readonly subscribe: boolean | 'automatic' | null;
+  readonly isProduction: boolean | null;
+}
+
 /** A row of `delivery_processes`: what a process last reported about itself. Times are in seconds since 1970. */
 export interface ReportedProcess {
   readonly application: string;
@@ -174,8 +188,9 @@ export interface MismatchFacts {
   readonly processes: readonly ReportedProcess[];
   /** The handlers of each build, by `ReportedProcess.build`. */
   readonly builds: Readonly<Record<string, readonly ReportedHandler[]>>;
-  /** The handlers that have a subscription. */
-  readonly subscribed: readonly HandlerDestination[];
+  /** The handlers that have a subscription, and from when it covers earlier events. */
+  readonly subscribed: readonly (HandlerDestination & { readonly missedSince: number | null })[];
+  readonly unsubscribed: readonly UnsubscribedHandler[];
   /** The handlers with `latestOnly`. */
   readonly latestOnly: readonly HandlerDestination[];
   /** The handlers with `orderingKey`, `delay` or `notBefore`. */

@@ -7,6 +7,7 @@ import {
   factsSql,
   type ReportedHandler,
   type ReportedProcess,
+  type UnsubscribedHandler,
 } from './mismatches.sql';
 import { queuedEmailHandler } from '../../core/built-in-channels/email-rows';
 import type { SqlRunner } from '../../database/connections/named-sql';
@@ -15,8 +16,8 @@ import { findRenames, type Rename } from './renames';
 /** A way in which the applications on one database don't fit together. */
 export interface Mismatch {
   /**
-   * - `missed_events`: an application records events without a handler that another one runs, or did so until it
-   *   subscribed
+   * - `missed_events`: processes record events without a handler that others run and that doesn't subscribe by itself, or
+   *   did so until it subscribed
    * - `shared_tables`: two environments take each other's deliveries, or two applications each other's queued emails
    * - `missing_handler`: deliveries wait for a handler that no live process has
    * - `renamed_handler`: another name has taken the place of a handler that still has a subscription or deliveries
@@ -133,8 +134,32 @@ function findRecordings(processes: readonly ReportedProcess[], handler: Reported
   });
 }
 
-/** Finds the running handlers without a subscription whose events are recorded by processes that lack their code. */
-function findMissedEvents({ now, processes, builds, subscribed, latestOnly, timed }: MismatchFacts): MissedEvents[] {
+/**
+ * Whether a handler subscribes by itself if this process records its events, as `review_subscriptions` decides it.
+ *
+ * @param withHandler the processes that have the handler
+ */
+function subscribesFor(
+  { application, isProduction }: ReportedProcess,
+  stored: UnsubscribedHandler | undefined,
+  withHandler: readonly ReportedProcess[],
+  hasProduction: boolean,
+): boolean {
+  if (stored?.subscribe !== 'automatic' || stored.applications.includes(application)) return false;
+  const hasHadHandler = withHandler.some(
+    (other) => other.application === application && other.isProduction === isProduction,
+  );
+  return !hasHadHandler && stored.isProduction === hasProduction && isProduction === hasProduction;
+}
+
+/**
+ * Finds the running handlers that miss the events of processes without their code, and that no automatic subscription
+ * helps. Those processes belong to an application that has had the handler, or only one side is in production.
+ */
+function findMissedEvents(facts: MismatchFacts): MissedEvents[] {
+  const { now, processes, builds, subscribed, latestOnly, timed } = facts;
+  const hasProduction = processes.some(({ isProduction }) => isProduction);
+  const storedByKey = new Map(facts.unsubscribed.map((stored) => [destinationKey(stored), stored]));
   const keysByBuild = new Map(
     Object.entries(builds).map(([build, handlers]) => [build, new Set(handlers.map(destinationKey))]),
   );
@@ -144,9 +169,13 @@ function findMissedEvents({ now, processes, builds, subscribed, latestOnly, time
   for (const subscription of subscribed) unsubscribed.delete(destinationKey(subscription));
 
   return [...unsubscribed].flatMap(([key, handler]) => {
+    const stored = storedByKey.get(key);
+    if (stored?.subscribe === false) return [];
     const hasHandler = ({ build }: ReportedProcess): boolean => keysByBuild.get(build)?.has(key) === true;
     const withHandler = processes.filter(hasHandler);
-    const withoutHandler = processes.filter((process) => !hasHandler(process));
+    const withoutHandler = processes.filter(
+      (process) => !hasHandler(process) && !subscribesFor(process, stored, withHandler, hasProduction),
+    );
     const handlerApplications = withHandler.filter(({ isLive }) => isLive).map(({ application }) => application);
     const applications = new Set(withoutHandler.map(({ application }) => application));
 
@@ -225,10 +254,11 @@ interface SubscriptionGap extends MissedPeriod {
 
 /**
  * Finds the periods in which handlers that are now subscribed missed events. A gap is only known while the rows of its
- * processes exist. Handlers with `latestOnly` are left out, because no replay can close their gaps.
+ * processes exist. Handlers with `latestOnly` are left out, because no replay can close their gaps, and so are those
+ * whose subscription has given them what they had missed.
  */
 function findSubscriptionGaps({ processes, builds, subscribed, latestOnly }: MismatchFacts): SubscriptionGap[] {
-  const replayable = new Set(subscribed.map(destinationKey));
+  const replayable = new Set(subscribed.filter(({ missedSince }) => missedSince === null).map(destinationKey));
   for (const handler of latestOnly) replayable.delete(destinationKey(handler));
   const handlersByBuild = new Map<string, Map<string, ReportedHandler>>();
   for (const [build, handlers] of Object.entries(builds)) {

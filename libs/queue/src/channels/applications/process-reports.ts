@@ -17,6 +17,7 @@ import { hasShutdownHooks } from '../../core/process/shutdown-hooks';
 import { Queue } from '../../database/queue';
 import { NamedSql, type SqlRunner } from '../../database/connections/named-sql';
 import { requireRights } from '../../database/rights/required-rights';
+import { WakeUps } from '../../database/wake-up/wake-ups';
 import { describeInterruptedWork } from './interrupted-work';
 import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
 import { type Entry, PeerCheck } from './peer-check';
@@ -70,7 +71,10 @@ interface ReportOptions {
 /** Why a report was not accepted, if it was that of a newcomer. */
 type Refusal = DeliveriesOptionsError | undefined;
 
-/** Stores the report of a process, and returns the handlers of all applications. */
+/**
+ * Stores the report of a process, subscribes the handlers that miss events, and returns those of all applications. The
+ * reference to `may_send` makes PostgreSQL store the report first.
+ */
 const reportSql = new NamedSql(
   ['report', 'processId', 'eventRetentionMs', 'retentions', 'hasShutdownHooks'],
   (schema) => `
@@ -82,7 +86,8 @@ SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may
        ${schema}.note_backlogs(),
        set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true),
        set_config('enable_bitmapscan', 'off', true)
-  FROM ${schema}.report_process($report::text::jsonb)`,
+  FROM ${schema}.report_process($report::text::jsonb) AS may_send,
+       ${schema}.review_subscriptions(CASE WHEN may_send IS NOT NULL THEN $processId::uuid END)`,
 );
 
 /**
@@ -144,6 +149,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
     private readonly unwanted: UnwantedEvents,
     private readonly queue: Queue,
     private readonly retentions: Retentions,
+    private readonly wakeUps: WakeUps,
   ) {
     this.intervalMs = Math.max(reportIntervalMs, queue.options.pollInterval);
     handlers.onChange = () => this.reportWithin(changeReportDelayMs);
@@ -308,6 +314,8 @@ export class ProcessReports implements BeforeApplicationShutdown {
       }, statementTimeoutMs);
       this.isFailing = false;
       this.hasReported = true;
+      const { backfills } = this.handlers;
+      if (backfills.length > 0) this.wakeUps.committed(backfills);
       // A standby must end soon after production has, also with rare polls.
       this.reportWithin(overdueFactor * (this.handlers.standby.isActive ? reportIntervalMs : this.intervalMs));
     } catch (error) {
@@ -433,6 +441,10 @@ export class ProcessReports implements BeforeApplicationShutdown {
           shown: { ...handler.shown, concurrency: channelSettings.caps?.get(name), maxAttempts, retry },
           reactions: this.handlers.localReactionsTo(destination, 'gaveUp'),
           isBuiltInEvent,
+          ...(type !== null && {
+            subscribe: options.handlers?.subscribe ?? 'automatic',
+            isProduction: this.isProduction,
+          }),
         },
       }));
     });

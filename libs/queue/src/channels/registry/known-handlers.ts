@@ -91,6 +91,8 @@ export interface StoredHandler {
   /** Whether the trigger `fan_out` runs for the handler even without a subscription. */
   readonly may_have_backlog?: boolean;
   readonly application: string;
+  /** Set while the handler is getting the events that it missed before its automatic subscription. */
+  readonly backfill?: object | null;
   readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
     Partial<Pick<Channel, 'sendTimeout'>> &
     Pick<
@@ -99,6 +101,10 @@ export interface StoredHandler {
     > & {
       /** False with `cleanUpInterval: false`. The stored settings of 1.1.0 lack it. */
       readonly cleansUp?: boolean;
+      /** The option `handlers.subscribe`, or `'automatic'` without it. Only destinations of event types have it. */
+      readonly subscribe?: boolean | 'automatic';
+      /** Whether the process with these settings is in production. It is set together with `subscribe`. */
+      readonly isProduction?: boolean;
       /** Set by `unsubscribe`, until a process runs the handler again. */
       readonly isRetired?: true;
       /** Set for an email handler. Only 1.9.0 reads it, which otherwise refuses to pause the handler by its name. */
@@ -227,6 +233,20 @@ export class KnownHandlers {
   /** The deliveries that subscriptions add when an event of this type commits. */
   incomingFor(type: string): readonly DueWork[] {
     return this.incomingByType.get(type) ?? [];
+  }
+
+  /** Whether a handler of any application has subscribed to this event type, or runs and decides that itself. */
+  isWanted(type: string): boolean {
+    return this.storedHandlers.some(
+      (stored) =>
+        stored.type === type && (stored.subscribed || (stored.settings.subscribe !== undefined && stored.isRun)),
+    );
+  }
+
+  /** The incoming channels whose handlers have yet to get events that they have missed. */
+  get backfills(): DueWork[] {
+    const channels = new Set(this.subscribedHandlers.filter(({ backfill }) => backfill).map(({ channel }) => channel));
+    return [...channels].map((channel) => ({ channel: incomingOf(channel), path: 'ordered', count: 1 }));
   }
 
   /** Whether this process knows of a handler for which the trigger `fan_out` runs at events of this type. */

@@ -59,7 +59,7 @@ export class UnwantedEvents {
   async logAfter<T>(refresh: () => Promise<T>): Promise<T> {
     const types = this.typesToLog.splice(0);
     const result = await refresh();
-    for (const type of types) if (this.handlers.incomingFor(type).length === 0) this.logUnwanted(type);
+    for (const type of types) if (!this.handlers.isWanted(type)) this.logUnwanted(type);
     return result;
   }
 
@@ -79,7 +79,7 @@ export class UnwantedEvents {
     const isLikelyMistake = !sends || (isDeclared && process.env.NODE_ENV !== 'production');
     this.logger[isLikelyMistake ? 'warn' : 'debug'](
       `Event ${JSON.stringify(type)} caused no delivery. record calls only the ${kinds} of this application (` +
-        `${names.join(', ') || 'none'}).${providerAdvice} If another application has one for this event, import its module here too, or let its handlers subscribe.`,
+        `${names.join(', ') || 'none'}).${providerAdvice} A handler in another application gets the events from its first start on.`,
     );
   }
 }

@@ -29,8 +29,9 @@ type HandlersOption = Pick<ChannelSettings, 'sendTimeout' | 'maxAttempts' | 'ret
   /** Wraps each attempt of every handler, also of email handlers, before its transaction begins. */
   readonly around?: AroundHandler | undefined;
   /**
-   * Whether this application's handlers also get the events that applications without their code record. Default:
-   * false.
+   * Whether this application's handlers also get the events that applications without their code record. With true,
+   * they get them at once from their first start, and with false never. By default, a handler subscribes once it misses
+   * such an event, in production 15 minutes after its first start, and then gets all that it has missed.
    */
   readonly subscribe?: boolean | undefined;
   /**

@@ -56,9 +56,10 @@ export class PreparationStep {
    * Drafts the deliveries at the front of the handler's backlog, and moves them to its channel.
    *
    * @param hasRetries whether an operator has retried deliveries, which must first return to the backlog
+   * @param hasMissedEvents whether the backlog can hold events from before the handler's subscription
    * @returns undefined if another process, or a purge, has the handler's lock
    */
-  async prepare(hasRetries: boolean): Promise<StepResult | undefined> {
+  async prepare(hasRetries: boolean, hasMissedEvents: boolean): Promise<StepResult | undefined> {
     const { run, schema, handler } = this;
     const [lock] = await run<{ locked: boolean }>(lockHandlerSql(schema), [handler.channel, handler.name]);
     if (!lock!.locked) return undefined;
@@ -78,7 +79,7 @@ export class PreparationStep {
     await this.reactions.record(run, reacted);
     if (deliveries.length > 0) await this.moveToChannel(deliveries);
     // This comes before the purges, because a purged delivery that is still pending replaces the others of its key.
-    if (deliveries.some(({ draft }) => hasLatestOnlyKey(draft))) await this.endOutdated(rows);
+    if (deliveries.some(({ draft }) => hasLatestOnlyKey(draft))) await this.endOutdated(rows, hasMissedEvents);
     if (deliveries.some(({ draft }) => draft.recipient !== null)) {
       const reacting = handler.sources.filter(({ reactsTo }) => reactsTo).map(({ destination }) => destination);
       await run(applyPurgesSql, { channel: handler.channel, ids: toIds(deliveries), reactingDestinations: reacting });
@@ -97,7 +98,7 @@ export class PreparationStep {
    */
   private async lockBacklogFront(): Promise<IncomingRow[]> {
     const { run, schema } = this;
-    const { channel, name, sources } = this.handler;
+    const { channel, name, sources, hasDedupeKey = false } = this.handler;
     const skippedDestinations: string[] = [];
     for (;;) {
       const rows: IncomingRow[] = await run(backlogFrontSql, {
@@ -105,6 +106,7 @@ export class PreparationStep {
         handler: name,
         limit: maxDeliveriesPerStep,
         skippedDestinations,
+        hasDedupeKey,
       });
       const unknown = rows.find((row) => !sources.some(({ destination }) => destination === row.destination));
       if (!unknown) return rows;
@@ -191,7 +193,7 @@ export class PreparationStep {
    * Ends the `latestOnly` deliveries whose key already has a newer event. An event that was passed over or retried
    * enters its key late, and must not replace a newer one.
    */
-  private async endOutdated(rows: readonly IncomingRow[]): Promise<void> {
+  private async endOutdated(rows: readonly IncomingRow[], hasMissedEvents: boolean): Promise<void> {
     const { run, schema, handler } = this;
     const commits = rows.map((row) => row.commit_ordinal);
     await run(keepNewestSql, {
@@ -199,6 +201,7 @@ export class PreparationStep {
       ids: toIds(rows),
       commitOrdinals: commits,
       hasSeveralTypes: handler.sources.length > 1,
+      hasMissedEvents,
     });
     const retried = rows.filter((row) => row.is_retried);
     if (retried.length > 0) await run(cancelOutdatedSql(schema), [toIds(retried)]);

@@ -27,7 +27,8 @@ const isOrderingRowSql = (schema: string, table: string): string => `o.ctid = AN
        FROM ${table} n))`;
 
 /**
- * Returns for each handler whether it has a backlog or retried deliveries to prepare.
+ * Returns for each handler whether it has a backlog or retried deliveries to prepare, and whether it has a backfill.
+ * That is false if one has ended, and null if there was none.
  *
  * $1 channels · $2 names
  */
@@ -35,8 +36,12 @@ export const waitingHandlersSql = (schema: string): string => `
 SELECT (SELECT true FROM ${schema}.deliveries d
          WHERE ${inBacklog('h.channel', 'h.name')} ORDER BY d.ordinal LIMIT 1) AS queued,
        (SELECT true FROM ${schema}.deliveries d
-         WHERE ${isRetriedSql('h.channel', 'h.name')} ORDER BY d.due_at LIMIT 1) AS retried
-  FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS h (channel, name, place) ORDER BY h.place`;
+         WHERE ${isRetriedSql('h.channel', 'h.name')} ORDER BY d.due_at LIMIT 1) AS retried,
+       missed.backfills
+  FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS h (channel, name, place)
+  LEFT JOIN (SELECT channel, name, bool_or(backfill IS NOT NULL) AS backfills FROM ${schema}.delivery_handlers
+              WHERE subscribed AND missed_since IS NOT NULL GROUP BY channel, name) missed USING (channel, name)
+ ORDER BY h.place`;
 
 /**
  * Tries to take the advisory lock for preparing a handler's deliveries, and sets the timeouts of the transaction. The
@@ -70,19 +75,22 @@ UPDATE ${schema}.deliveries d
  * ordinal may still commit.
  *
  * `is_double` marks a duplicate: `SET CONSTRAINTS ALL IMMEDIATE` fired the trigger before the recorder had inserted its
- * own, deferred delivery. Only the trigger's rows have the time of their event and follow that one in its list.
+ * own, deferred delivery. Only the trigger's rows have the time of their event and follow that one in its list. The
+ * trigger also adds one if the recorder has left out its own as a repeat of a dedupe key, which leaves a removal.
  */
 export const backlogFrontSql = new NamedSql(
-  ['channel', 'handler', 'limit', 'skippedDestinations'],
+  ['channel', 'handler', 'limit', 'skippedDestinations', 'hasDedupeKey'],
   (schema) => `
 SELECT d.id, d.event_id, d.destination, d.payload, d.retried_at IS NOT NULL AS is_retried,
        coalesce(e.occurred_at, d.created_at) AS occurred_at,
        CASE WHEN d.retried_at IS NULL THEN d.ordinal
             ELSE ${epochMicrosecondsSql('d.ready_at')} END::text AS commit_ordinal,
-       d.created_at = e.occurred_at AND EXISTS (
+       d.created_at = e.occurred_at AND (EXISTS (
          SELECT FROM ${schema}.deliveries own
           WHERE own.id = ANY (e.delivery_ids[:array_position(e.delivery_ids, d.id) - 1])
-            AND own.channel || own.destination = $channel || d.destination) AS is_double
+            AND own.channel || own.destination = $channel || d.destination) OR $hasDedupeKey::boolean AND (
+         SELECT bool_or(d.destination = ANY (r.handlers)) FROM ${schema}.delivery_removals r
+          WHERE r.event_id = d.event_id)) AS is_double
   FROM (SELECT d.* FROM ${schema}.deliveries d
          WHERE ${inBacklog('$channel', '$handler')} AND d.destination <> ALL ($skippedDestinations::text[])
          ORDER BY d.ordinal LIMIT $limit FOR UPDATE) d
@@ -210,9 +218,10 @@ UPDATE ${schema}.delivery_orderings o
 );
 
 /**
- * SQL condition: an earlier step has prepared an event of another type for the key of `d`, which was recorded after the
- * commit of `d`. It is the fallback for the stored keys of 1.1.0, which have no `newest_commit`. The limit bounds the
- * cost, because every event of a backlog may have the key as its subject.
+ * SQL condition: the key of `d` has the delivery of an event that was recorded after the commit of `d`. It is the
+ * fallback for keys without `newest_commit`: the stored ones of 1.1.0, and those that the handler's own application has
+ * recorded before an automatic subscription. The limit bounds the cost, because every event of a backlog may have the
+ * key as its subject.
  */
 const wasOvertaken = (schema: string): string => `EXISTS (
      SELECT FROM ${schema}.delivery_subjects own CROSS JOIN LATERAL (
@@ -221,7 +230,8 @@ const wasOvertaken = (schema: string): string => `EXISTS (
        JOIN ${schema}.deliveries newer ON ${byId('newer', 's.delivery_id')}
       WHERE own.event_id = d.event_id AND own.delivery_id = d.id AND own.kind = 'ordering_key'
         AND s.kind = 'ordering_key' AND s.delivery_id <> ALL ($ids)
-        AND newer.channel || newer.ordering_key = $channel || d.ordering_key AND newer.destination <> d.destination
+        AND newer.channel || newer.ordering_key = $channel || d.ordering_key
+        AND ($hasMissedEvents::boolean OR newer.destination <> d.destination)
         AND ${epochMicrosecondsSql('newer.created_at')} > d.committed_us OFFSET 0)`;
 
 /**
@@ -230,7 +240,7 @@ const wasOvertaken = (schema: string): string => `EXISTS (
  * every new event.
  */
 export const keepNewestSql = new NamedSql(
-  ['channel', 'ids', 'commitOrdinals', 'hasSeveralTypes'],
+  ['channel', 'ids', 'commitOrdinals', 'hasSeveralTypes', 'hasMissedEvents'],
   (schema) => `
 WITH prepared AS MATERIALIZED (
   SELECT d.id, d.event_id, d.destination, d.ordering_key, d.retried_at, n.commit_ordinal, (
@@ -244,7 +254,7 @@ WITH prepared AS MATERIALIZED (
 ), overtaken AS MATERIALIZED (
   SELECT d.id FROM prepared d
    WHERE d.retried_at IS NULL
-     AND coalesce(d.commit_ordinal < d.newest_commit, $hasSeveralTypes AND ${wasOvertaken(schema)})
+     AND coalesce(d.commit_ordinal < d.newest_commit, ($hasSeveralTypes OR $hasMissedEvents::boolean) AND ${wasOvertaken(schema)})
 ), newest AS MATERIALIZED (
   SELECT ordering_key, max(greatest(commit_ordinal, newest_commit)) AS commit_ordinal FROM prepared
    WHERE id NOT IN (SELECT id FROM overtaken) GROUP BY ordering_key

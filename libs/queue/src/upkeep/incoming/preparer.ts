@@ -4,6 +4,7 @@ import { withTimeout } from '../../../../utils/src';
 import { ChannelRegistry } from '../../channels/registry/channel-registry';
 import { KnownHandlers, type LocalHandler } from '../../channels/registry/known-handlers';
 import { codeOf, isOutage } from '../../database/connections/connection-errors';
+import type { SqlRunner } from '../../database/connections/named-sql';
 import { WorkerDatabase } from '../../database/connections/worker-database';
 import { DueWorkSum } from '../../core/delivery/due-work';
 import { claimPathOf } from '../../core/delivery/row';
@@ -13,6 +14,7 @@ import { Queue } from '../../database/queue';
 import { Reactions } from '../../recording/reactions/reactions';
 import { LoggedError } from '../../core/thrown/logged-error';
 import { WakeUps } from '../../database/wake-up/wake-ups';
+import { advanceBackfill } from './backfill';
 import { PreparationStep, type StepResult } from './preparation-step';
 import { waitingHandlersSql } from './prepare.sql';
 
@@ -33,8 +35,15 @@ export interface PreparationRound {
   isBusy: boolean;
 }
 
-/** Whether a handler has deliveries to prepare: in its backlog (`queued`), or after an operator's retry (`retried`). */
-type PendingWork = Record<'queued' | 'retried', true | null>;
+/** What a handler has to prepare. */
+interface PendingWork {
+  /** Whether it has a backlog. */
+  readonly queued: true | null;
+  /** Whether an operator has retried deliveries. */
+  readonly retried: true | null;
+  /** Whether it has yet to get events that it missed before its subscription. Null if it has missed none. */
+  readonly backfills: boolean | null;
+}
 
 /** Turns incoming deliveries into those that workers claim, with the code of this process's handlers. See README.md. */
 @Injectable()
@@ -103,7 +112,8 @@ export class Preparer {
     for (const [index, handler] of handlers.entries()) {
       const work = waiting[index];
       if (!work || this.loop.isStopped) continue;
-      if (work.queued || work.retried) await this.runStep(handler, work.retried === true, round);
+      if (work.backfills && !(await this.runBackfill(handler, round))) continue;
+      if (work.queued || work.retried) await this.runStep(handler, work, round);
     }
     return round;
   }
@@ -117,7 +127,7 @@ export class Preparer {
       .catch((): PendingWork[] => []);
     for (const [index, handler] of handlers.entries()) {
       const work = waiting[index];
-      if (work && !this.hadBacklog.get(handler)) this.hadBacklog.set(handler, work.queued === true);
+      if (work && !this.hadBacklog.get(handler)) this.hadBacklog.set(handler, Boolean(work.queued ?? work.backfills));
     }
     return waiting;
   }
@@ -130,32 +140,55 @@ export class Preparer {
     if (hasMore || isBusy) for (const channel of channels) this.wake(channel, hasMore ? 0 : lockRetryDelayMs);
   }
 
-  /** Runs one step of a handler in a transaction, and adds the result to `round`. An error becomes an obstacle. */
-  private async runStep(handler: LocalHandler, hasRetries: boolean, round: PreparationRound): Promise<void> {
+  /** Runs one step of a handler's backfill, and returns whether its backlog may be prepared now. */
+  private async runBackfill(handler: LocalHandler, round: PreparationRound): Promise<boolean> {
+    const result = await this.inTransaction(handler, round, (run) => advanceBackfill(run, this.queue.schema, handler));
+    round.hasMore ||= result === 'advanced';
+    return result === 'idle';
+  }
+
+  /** Runs one step of a handler, and adds the result to `round`. */
+  private async runStep(handler: LocalHandler, work: PendingWork, round: PreparationRound): Promise<void> {
+    const channel = this.channels.get(handler.channel)!;
+    const prepared = await this.inTransaction(handler, round, (run) => {
+      const step = new PreparationStep(run, this.queue.schema, channel, handler, this.reactions);
+      return step.prepare(work.retried === true, work.backfills !== null);
+    });
+    if (!prepared) return;
+    round.count += prepared.deliveries.length + prepared.failures.length;
+    round.hasMore ||= prepared.isFull || prepared.reacted.length > 0;
+    this.announce(handler, prepared);
+    this.reactions.announce(prepared.reacted);
+  }
+
+  /**
+   * Runs a step in a transaction. An error becomes an obstacle.
+   *
+   * @param step returns undefined if it has to wait for another transaction
+   */
+  private async inTransaction<Result>(
+    { channel, name }: LocalHandler,
+    round: PreparationRound,
+    step: (run: SqlRunner) => Promise<Result | undefined>,
+  ): Promise<Result | undefined> {
     const { obstacles } = this.database;
-    const key = `prepare:${handler.channel}:${handler.name}`;
+    const key = `prepare:${channel}:${name}`;
     try {
-      const prepared = await this.database.transaction(
-        (run) =>
-          new PreparationStep(run, this.queue.schema, this.channels.get(handler.channel)!, handler, this.reactions)
-            .prepare(hasRetries)
-            .catch(ignoreLockConflict),
-        { deadline: statementTimeoutMs, signal: this.shutdownController.signal },
-      );
+      const result = await this.database.transaction((run) => step(run).catch(ignoreLockConflict), {
+        deadline: statementTimeoutMs,
+        signal: this.shutdownController.signal,
+      });
       obstacles.clear(key);
-      round.isBusy ||= !prepared;
-      if (!prepared) return;
-      round.count += prepared.deliveries.length + prepared.failures.length;
-      round.hasMore ||= prepared.isFull || prepared.reacted.length > 0;
-      this.announce(handler, prepared);
-      this.reactions.announce(prepared.reacted);
+      round.isBusy ||= result === undefined;
+      return result;
     } catch (error) {
-      if (isOutage(error) || this.loop.isStopped) return;
+      if (isOutage(error) || this.loop.isStopped) return undefined;
       obstacles.report(key, {
-        problem: `Handler "${handler.name}" gets no subscribed or replayed events, because PostgreSQL refuses a statement (${codeOf(error)}).`,
+        problem: `Handler "${name}" gets no subscribed or replayed events, because PostgreSQL refuses a statement (${codeOf(error)}).`,
         action: 'Workers keep trying. Run "npx nest-deliveries doctor".',
         isNote: true,
       });
+      return undefined;
     }
   }
 
