@@ -73,8 +73,9 @@ function renew(part: Element, fresh: Element): void {
 }
 
 function renewInPlace(part: Element, fresh: Element): void {
-  for (const name of part.getAttributeNames())
+  for (const name of part.getAttributeNames()) {
     if (name !== 'open' && !fresh.hasAttribute(name)) part.removeAttribute(name);
+  }
   for (const { name, value } of fresh.attributes) part.setAttribute(name, value);
   for (const [at, child] of [...part.childNodes].entries()) {
     if (child instanceof Element) renew(child, fresh.childNodes[at] as Element);
@@ -271,6 +272,11 @@ document.addEventListener('click', (event) => {
   for (const menu of all<HTMLDetailsElement>('.menu[open]')) {
     if (!menu.contains(event.target as Node)) menu.open = false;
   }
+});
+
+/* The buttons of a replay's preview start what was previewed, so they go when a field of the request changes. */
+document.addEventListener('input', (event) => {
+  if (closest(event, 'form.replay')) one('.card:has(.preview)')?.remove();
 });
 
 /* Submits each form only once. After going back, it can be submitted again. */

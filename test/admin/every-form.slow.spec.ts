@@ -56,7 +56,9 @@ it('lets every form be sent twice, and from a stale page', async () => {
     }),
     fill: ({ type }) => (type === 'checkbox' ? true : undefined),
     includes: ({ search }) => !/[?&](window|from)=.*\w/.test(search),
+    isTried: ({ label }) => isLongRun || !/an hour|^For |^Over |^Replay as/.test(label),
     isRival: () => isLongRun,
+    pagesPerKind: isLongRun ? 4 : 3,
   });
   expect(faults).toEqual([]);
   const actions = new Set(forms.map((name) => /([\w-]+)\)$/.exec(name)![1]));

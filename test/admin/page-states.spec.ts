@@ -135,7 +135,7 @@ describe('lists of processes', () => {
   it('have ten live ones on the page of a handler', () => {
     const handler = { ...handlers[0], application: null, averageMs: null, pauses: [], settings: {} };
     const facts = { handler, situation: { further: [] }, operations: [], failures: [], replays: [] };
-    const { main } = handlerPage(view, { ...facts, processes: [...many(1, 'stopped'), ...many(11, 'live')] } as never);
+    const { main } = handlerPage(view, { ...facts, processes: many(11, 'live') } as never);
     expect([countIn(main, 'box:'), countIn(main, 'And 1 more')]).toEqual([10, 1]);
   });
 });

@@ -176,6 +176,16 @@ describeInBrowser('what an operator does', () => {
     );
   });
 
+  it('cannot start a replay whose fields were changed after its preview', async () => {
+    exportEnd.open();
+    const { deliveries } = await record(app.nest, exportAsked({}));
+    await ended([deliveries[0]!.id], 'succeeded');
+    await page.goto(`${app.url}replay?handler=export&again=true&preview=true`);
+    expect(await button(/^Replay/).count()).toBe(3);
+    await page.getByLabel('Subject', { exact: true }).fill('order 7');
+    expect(await button(/^Replay/).count()).toBe(0);
+  });
+
   it('sees the attempts of a row change with its status', async () => {
     const [id] = await failing(['Grace']);
     await page.goto(`${app.url}messages`);

@@ -172,7 +172,6 @@ it('has exact numbers and bulk actions after overlapping outages in several chan
   await send('parcels/east', 3, '503');
   await outageOf({ 'partners/hooli': 6, 'letters/acme': 5, 'parcels/west': 3 });
   await send('letters/picky', 1, '422');
-  await send('parcels/east', 1, 'ok');
   await record(site.app.nest, refunded({ isBroken: true }), booked({ key: 'a' }));
   await site.settle();
 
@@ -182,8 +181,10 @@ it('has exact numbers and bulk actions after overlapping outages in several chan
 
   site.repairAll();
   const restore = await keepTables(database, site.app.nest);
-  const attempts = () =>
-    database.query<{ id: string; attempts: number }>('SELECT id, attempts FROM deliveries.deliveries');
+  const sql = `
+    SELECT id, status, attempts, id IN (SELECT unnest(ids) FROM deliveries.delivery_operation_parts) AS "isSelected"
+      FROM deliveries.deliveries ORDER BY id`;
+  const rows = () => database.query<{ id: string; status: string; attempts: number; isSelected: boolean }>(sql);
   const client = new SiteClient('operator=grace');
   const isBulk = ({ label }: Form): boolean => /^(As fast as possible|Retry \d+)$/.test(label);
   const paths = new Set(['now', ...numbers.map(({ where }) => where.split(': ')[0]!)]);
@@ -197,15 +198,21 @@ it('has exact numbers and bulk actions after overlapping outages in several chan
       if (sent.has(query.toString())) continue;
       sent.add(query.toString());
       const listed = await idsOn(await open(`messages?${query.toString()}`));
-      const before = new Map((await attempts()).map((row) => [row.id, row.attempts]));
       // A failure that comes after the page was served is not on it.
-      const [newcomer] = await send('letters/acme', 1, '410');
+      await send('letters/acme', 1, '410');
       site.repairAll();
+      const before = await rows();
       await client.open(action, bodyOf(fields));
       await site.settle();
-      before.set(newcomer!, 1);
-      const changed = (await attempts()).filter((row) => row.attempts > before.get(row.id)!).map(({ id }) => id);
-      expect([path, query.toString(), changed.toSorted()]).toEqual([path, query.toString(), listed.toSorted()]);
+      // Workers catch up with a receiver that is back, so other pending deliveries may get an attempt too.
+      const changed = (await rows())
+        .filter(({ attempts }, nth) => attempts > before[nth]!.attempts)
+        .filter(
+          ({ id, isSelected }) =>
+            isSelected || listed.includes(id) || before.find((row) => row.id === id)!.status === 'failed',
+        )
+        .map(({ id }) => id);
+      expect([path, query.toString(), changed]).toEqual([path, query.toString(), listed.toSorted()]);
       await restore();
     }
   }

@@ -22,14 +22,14 @@ export function useSeveralReceivers(providers: readonly Type[] = []) {
     database,
     app: undefined as unknown as DashboardApp,
 
-    async open(path: string): Promise<ServedPage> {
+    async open(this: void, path: string): Promise<ServedPage> {
       await flushReports(site.app.nest);
       forgetCaches(site.app.nest);
       return ServedPage.open(site.app.url + path);
     },
 
     /** Sends deliveries that the receiver answers with this status. */
-    async send(receiver: ReceiverName, count: number, answer: 'ok' | `${number}`): Promise<string[]> {
+    async send(this: void, receiver: ReceiverName, count: number, answer: 'ok' | `${number}`): Promise<string[]> {
       const [channel, lane] = receiver.split('/') as ['letters', string];
       site.app[channel].manners.set(receiver, answer);
       const drafts = Array.from({ length: count }, () => ({ destination: receiver, ...(lane && { lane }) }));
@@ -42,12 +42,12 @@ export function useSeveralReceivers(providers: readonly Type[] = []) {
       for (const channel of [site.app.letters, site.app.parcels, site.app.partners]) channel.manners.clear();
     },
 
-    async pass(minutes: number): Promise<void> {
+    async pass(this: void, minutes: number): Promise<void> {
       await new TestClock(site.app.nest.get(OwnDatabase), 'deliveries').advance(minutes * 60_000);
     },
 
     /** Hurries the bulk operations that have started, and waits until they and all attempts have ended. */
-    async settle(): Promise<void> {
+    async settle(this: void): Promise<void> {
       await until('nothing runs', async () => {
         const hurried = await database.query(`
           UPDATE deliveries.delivery_operations SET next_at = now(), ends_at = now()

@@ -31,7 +31,7 @@ export class Crawler {
     const earlierLinks = new Set(this.knownLinks);
     const openedByKind = new Map<string, Set<string>>();
     for (const { page, steps } of queue) {
-      for (const { name } of page.forms) {
+      for (const { name } of page.forms.filter((form) => this.site.isTried?.(form) ?? true)) {
         if (!this.forms.some((form) => form.name === name)) this.forms.push({ name, steps });
       }
       const positions = new Map<string, number>();

@@ -30,6 +30,8 @@ export interface Site {
   settle?(): Promise<void>;
   /** Whether a link of the same origin belongs to the site. Default: all do. */
   includes?(url: URL): boolean;
+  /** Whether to try this form, such as only one of several choices of a menu. Default: all are tried. */
+  isTried?(form: Form): boolean;
   /** Returns the failure that an answer reports. Default: a status from 400, an alert or a red notice. */
   failureOf?(answer: SitePage): string | undefined;
   /** Whether the other tab tries `rival`, another form of the same page, to make `form` stale. Default: it tries all. */
