@@ -27,6 +27,7 @@ export {
 export { deliveriesOption } from './deliveries-option';
 export { formatForError } from './format-value';
 export { integerAsText } from './integer-as-text';
+export { isStandaloneCommand, markStandaloneCommand } from './standalone-command';
 export { declaredDefaults, type Given, OptionPath, type Resolved, type Rule, type Shape } from './rule';
 export {
   count,

@@ -1,5 +1,6 @@
 import type { InjectionToken } from '@nestjs/common';
 import type * as Schedule from '@nestjs/schedule';
+import { isStandaloneCommand } from '../../../../options/src';
 
 /**
  * The class `SchedulerRegistry`, or undefined if its package can't be loaded. npm installs version 12 also beside
@@ -7,6 +8,7 @@ import type * as Schedule from '@nestjs/schedule';
  * registry in which to list our intervals.
  */
 export function schedulerClass(): InjectionToken | undefined {
+  if (isStandaloneCommand()) return undefined;
   try {
     return (require('@nestjs/schedule') as typeof Schedule).SchedulerRegistry;
   } catch {

@@ -1,9 +1,9 @@
 import type * as OpenTelemetry from '@opentelemetry/api';
-import { continueWithoutPackage } from '../../../../options/src';
+import { continueWithoutPackage, isStandaloneCommand } from '../../../../options/src';
 import type { Claim, ThrownError } from '../delivery/row';
 
 /** The OpenTelemetry API; undefined if the application has not installed it. */
-const api = loadApi();
+const api = isStandaloneCommand() ? undefined : loadApi();
 
 /** Loads the optional package `@opentelemetry/api`. */
 function loadApi(): typeof OpenTelemetry | undefined {
