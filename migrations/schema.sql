@@ -415,6 +415,7 @@ CREATE TABLE delivery_purges (
 );
 -- For preparing: the purges since an event
 CREATE INDEX delivery_purges_time_idx ON delivery_purges USING btree (purged_at);
+CREATE TRIGGER key_purge BEFORE INSERT OR UPDATE OF recipient ON delivery_purges FOR EACH ROW EXECUTE FUNCTION key_purge();
 
 -- The health of each lane, and of what a channel sends without a lane (empty lane). Workers report it in groups
 CREATE TABLE delivery_receivers (
@@ -1216,6 +1217,24 @@ BEGIN
        AND w.delivery_id = delivery AND w.due_at = due);
 END $function$;
 
+-- Begins the id of a purge with the hash of one of its values, by which was_purged finds it
+CREATE OR REPLACE FUNCTION deliveries.key_purge()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE chosen text;
+BEGIN
+  SELECT k.prefix INTO chosen FROM (SELECT left(encode(sha256(convert_to(leaf::text, 'UTF8')), 'hex'), 16) AS prefix
+     FROM jsonb_path_query(NEW.recipient, 'strict $.** ? (@.type() == "string")') leaf) k
+   ORDER BY (SELECT count(*) FROM (SELECT FROM "deliveries".delivery_purges m WHERE m.id BETWEEN (k.prefix || repeat('0', 16))::uuid AND (k.prefix || repeat('f', 16))::uuid LIMIT 100) taken), k.prefix LIMIT 1;
+  NEW.id := coalesce(chosen, repeat('0', 16)) || right(replace(NEW.id::text, '-', ''), 16);
+  RETURN NEW;
+END $function$;
+
 -- Frees the dedupe keys of these drafts whose deliveries have ended. Returns the other drafts with their deliveries, and keeps those from starting until the commit
 CREATE OR REPLACE FUNCTION deliveries.lock_or_free_keys(drafts json)
  RETURNS TABLE(draft_id uuid, holder_id uuid)
@@ -1576,10 +1595,13 @@ BEGIN
   IF new_deliveries <> '[]' THEN
     INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, recipient, payload, lane, tenant, ordering_key, ordinal, traceparent,
          deadline, due_at, waiting_since, created_at)
-    SELECT n.id, n.event_id, n.channel, n.destination, n.recipient::jsonb, n.payload::jsonb, n.lane, n.tenant, n.ordering_key, n.ordinal,
+    SELECT n.id, n.event_id, n.channel, n.destination, n.recipient::jsonb,
+           coalesce(n.payload, (SELECT jsonb_object_agg(s.id, s.payload) FROM json_to_recordset(new_deliveries::json) AS s (id text, payload text)
+                                 WHERE s.payload IS NOT NULL) ->> n.payload_of)::jsonb,
+           n.lane, n.tenant, n.ordering_key, n.ordinal,
            n.traceparent, n.deadline, greatest(clock_timestamp(), n.due_at), greatest(clock_timestamp(), n.waiting_since), clock_timestamp()
       FROM json_to_recordset(new_deliveries::json) AS n (id uuid, event_id uuid, channel text, destination text, recipient text,
-           payload text, lane text, tenant text, ordering_key text, ordinal bigint, traceparent text, deadline timestamptz,
+           payload text, payload_of text, lane text, tenant text, ordering_key text, ordinal bigint, traceparent text, deadline timestamptz,
            due_at timestamptz, waiting_since timestamptz);
   END IF;
   RETURN '[]';
@@ -2303,6 +2325,31 @@ BEGIN
      WHERE s.channel = OLD.channel AND s.ordering_key = OLD.ordering_key AND s.status IN ('pending', 'failed') AND s.asleep
      ORDER BY s.ordinal LIMIT 1 FOR UPDATE); END IF;
   RETURN NULL;
+END $function$;
+
+-- Whether a purge of a channel has matched this recipient at or after a time
+CREATE OR REPLACE FUNCTION deliveries.was_purged(of_channel text, person jsonb, since timestamp with time zone)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STRICT SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE hashed jsonb;
+BEGIN
+  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'DELETE') THEN
+    RAISE EXCEPTION 'permission denied for table deliveries' USING ERRCODE = 'insufficient_privilege';
+  END IF;
+  IF ((SELECT max(m.purged_at) FROM "deliveries".delivery_purges m) >= since) IS NOT TRUE THEN RETURN false; END IF;
+  hashed := "deliveries".hashed_recipient(person);
+  -- OFFSET keeps the planner from using the index of times.
+  RETURN EXISTS (
+    SELECT FROM (SELECT left(encode(sha256(convert_to(leaf::text, 'UTF8')), 'hex'), 16) AS prefix
+     FROM jsonb_path_query(hashed, 'strict $.** ? (@.type() == "string")') leaf UNION ALL SELECT repeat('0', 16)) k
+     CROSS JOIN LATERAL (SELECT m.* FROM "deliveries".delivery_purges m WHERE m.id BETWEEN (k.prefix || repeat('0', 16))::uuid AND (k.prefix || repeat('f', 16))::uuid OFFSET 0) p
+     WHERE p.channel = of_channel AND p.purged_at >= since AND hashed @> p.recipient);
 END $function$;
 
 -- Whether an application has ever sent a channel. Null if it has never started. Reports count too, because 1.9.0 does not call report_application

@@ -62,6 +62,8 @@ import { knownApplicationsStep } from './0069-known-applications';
 import { endedKeysStep } from './0070-ended-keys';
 import { waitlistsStep } from './0071-waitlists';
 import { automaticSubscriptionsStep } from './0072-automatic-subscriptions';
+import { sharedPayloadsStep } from './0073-shared-payloads';
+import { oldPurgesStep, purgeKeysStep } from './0074-purge-keys';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -148,6 +150,9 @@ export const migrationSteps: readonly MigrationStep[] = [
   endedKeysStep,
   waitlistsStep,
   automaticSubscriptionsStep,
+  sharedPayloadsStep,
+  purgeKeysStep,
+  oldPurgesStep,
 ];
 
 /** The schema version that this release requires. */

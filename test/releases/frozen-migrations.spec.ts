@@ -84,6 +84,9 @@ const frozen: string[] = [
   '70 DeliveriesFreeEndedKeys1770681600000 306bbaa47c20a1e9677786e52cbea615',
   '71 DeliveriesAddWaitlists1770768000000 92e72c75c974ba19dc5075dac398bb7a',
   '72 DeliveriesSubscribeAutomatically1770854400000 dfe1dff6133dbe632dd6bea0cf00a982',
+  '73 DeliveriesSharePayloads1770940800000 faa7e685b5979001b8f744d2d3879088',
+  '74 DeliveriesKeyPurges1771027200000 f5396898cd325879ece77d64b62403cb',
+  '75 DeliveriesKeyOldPurges1771113600000 e829429da5587252b8722e5d19927308',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -17,7 +17,7 @@ const small = [
 const lastOfflineVersion = 13;
 
 /** The steps that convert stored rows. They may read growing tables, and must lock none. */
-const conversions = [66, 69];
+const conversions = [66, 69, 75];
 
 /** The modes that wait for writers or for a vacuum, weakest first. */
 const modes = {

@@ -190,6 +190,7 @@ describe('roles with the documented rights', () => {
       `unsubscribe_handler('crm')`,
       `note_purge('handlers', '{}')`,
       `noted_purges('handlers', now())`,
+      `was_purged('handlers', '{}', now())`,
     ]) {
       await expect(api.dataSource.query(`SELECT deliveries.${call}`)).rejects.toMatchObject({ code: '42501' });
     }

@@ -140,12 +140,11 @@ export async function installationOf(release: Release, template?: TestDatabase) 
       const rows = await readRows(database);
       const { schema_migrations: _, ...tables } = afterStep66(release === '0.1.0' ? converted(rowsBefore) : rowsBefore);
       for (const [table, before] of Object.entries(tables)) {
-        // Later migrations may add columns.
-        const columns = Object.keys(before[0] ?? {});
-        const after = rows[table]!.filter((row) => !isReportOfNewProcess(table, row)).map((row) =>
-          Object.fromEntries(columns.map((name) => [name, row[name]])),
-        );
-        expect({ [table]: sorted(after) }).toEqual({ [table]: sorted(before) });
+        // Later migrations may add columns. A purge gets a new id, to which nothing refers.
+        const columns = Object.keys(before[0] ?? {}).filter((name) => table !== 'delivery_purges' || name !== 'id');
+        const valuesOf = (row: Rows[string][number]) => Object.fromEntries(columns.map((name) => [name, row[name]]));
+        const after = rows[table]!.filter((row) => !isReportOfNewProcess(table, row));
+        expect({ [table]: sorted(after.map(valuesOf)) }).toEqual({ [table]: sorted(before.map(valuesOf)) });
       }
     },
 

@@ -121,6 +121,7 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'try_preparing',
     'unsubscribe_handler',
     'waitlists_of',
+    'was_purged',
     'was_worker',
     'webhook_enqueue',
     'webhook_order_at_commit',

@@ -11,6 +11,7 @@ import { checkDraft, checkDraftList, checkEvent } from './check-draft';
 import type { NewDelivery } from './delivery-inserter';
 import type { NewEvent } from './insert.sql';
 import type { EventQuery } from './query-inserter';
+import { RecordSize } from './record-size';
 
 /** A validated draft, with the names by which operators can find its delivery. */
 type NamedDraft = Pick<NewDelivery, 'draft' | 'names'>;
@@ -110,13 +111,18 @@ function* fanOutSteps(
   tx: TransactionHandle,
   eventId: string | undefined,
 ): Generator<unknown, FanOutResult, unknown> {
+  const size = new RecordSize();
   const result: FanOutResult = {
-    events: events.map((event) => ({ id: eventId ?? uuidv7(), ...checkEvent(event) })),
+    events: events.map((event) => {
+      const checked = checkEvent(event);
+      size.addEvent(checked.payload);
+      return { id: eventId ?? uuidv7(), ...checked };
+    }),
     deliveries: [],
     queries: [],
   };
   for (const [index, event] of events.entries()) {
-    const { id, type } = result.events[index]!;
+    const { id, type, payload } = result.events[index]!;
     const deliveries: NewDelivery[] = [];
     const queriesBefore = result.queries.length;
     for (const { name, instance, lanes } of channels) {
@@ -131,7 +137,8 @@ function* fanOutSteps(
       } else {
         for (const draft of checkDraftList(name, drafts)) {
           const handlerTitle = lanes?.get(draft.lane!)!.declared.title;
-          deliveries.push(newDelivery(id, checkAndNameDraft(name, instance, draft, handlerTitle)));
+          const { draft: checked, names } = checkAndNameDraft(name, instance, draft, handlerTitle);
+          deliveries.push(newDelivery(id, { draft: size.addDraft(checked, payload), names }));
         }
       }
     }

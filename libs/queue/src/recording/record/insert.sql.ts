@@ -95,16 +95,55 @@ const isoTimestamp = (time: Date | null): SqlText => time && time.toISOString();
  */
 export const anyId = (parameter: string): string => `ANY (ARRAY (SELECT unnest(${parameter}::text::uuid[])))`;
 
-/** Builds the FROM item `n`, which reads the rows that {@link rowsToJson} has put into a parameter. */
-const recordsetSql = <Row>(columns: readonly Column<Row>[], parameter: string): string =>
-  `json_to_recordset(${parameter}::text::json) AS n (${columns.map(({ name }) => `${name} text`).join(', ')})`;
+/** The length from which deliveries share a payload in a list. To repeat a shorter one is cheaper than to look it up. */
+const minSharedPayloadLength = 512;
 
 /**
- * Serializes many rows into one JSON parameter. An array for each column would take this process five times as long.
- * JSON values stay text in it, because `json_to_recordset` would turn a JSON null into an SQL NULL.
+ * Builds the FROM item `n`, which reads the rows that {@link deliveriesToJson} has put into a parameter. The function
+ * `record_many` reads them in the same way.
  */
-const rowsToJson = <Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string =>
-  JSON.stringify(rows.map((row) => Object.fromEntries(columns.map(({ name, readValue }) => [name, readValue(row)]))));
+function recordsetSql(columns: readonly Column<DeliveryRow>[], parameter: string): string {
+  const list = `json_to_recordset(${parameter}::text::json)`;
+  const names = columns.map(({ name }) => name);
+  const payloadsById = `SELECT jsonb_object_agg(s.id, s.payload) FROM ${list} AS s (id text, payload text)
+                         WHERE s.payload IS NOT NULL`;
+  return `(
+    SELECT ${names.filter((name) => name !== 'payload').join(', ')},
+           coalesce(payload, (${payloadsById}) ->> payload_of) AS payload
+      FROM ${list} AS given (${names.map((name) => `${name} text`).join(', ')}, payload_of text)) n`;
+}
+
+/**
+ * Returns the values of a row by their columns, without those that are null. JSON values stay text, because
+ * `json_to_recordset` would turn a JSON null into an SQL NULL.
+ */
+function fieldsOf<Row>(columns: readonly Column<Row>[], row: Row): Record<string, string | undefined> {
+  const fields: Record<string, string | undefined> = {};
+  for (const { name, readValue } of columns) fields[name] = readValue(row) ?? undefined;
+  return fields;
+}
+
+/** Serializes events into one JSON parameter. An array for each column would take this process five times as long. */
+const eventsToJson = (events: readonly NewEvent[]): string =>
+  JSON.stringify(events.map((event) => fieldsOf(eventColumns, event)));
+
+/**
+ * Serializes deliveries like {@link eventsToJson}. Of consecutive rows with the same long payload, only the first has
+ * it, and the others have that row's id as `payload_of`.
+ */
+function deliveriesToJson(columns: readonly Column<DeliveryRow>[], rows: readonly DeliveryRow[]): string {
+  let owner: DeliveryRow | undefined;
+  const list = rows.map((row) => {
+    const { payload } = row.draft;
+    const fields = fieldsOf(columns, row);
+    if (payload.length >= minSharedPayloadLength && payload === owner?.draft.payload) {
+      return Object.assign(fields, { payload: undefined, payload_of: owner.id });
+    }
+    owner = row;
+    return fields;
+  });
+  return JSON.stringify(list);
+}
 
 /** The arguments of `record_one` after the call's token. They are the parameters of {@link insertOneSql} too. */
 export const recordOneParameters = [
@@ -219,7 +258,7 @@ export const insertManyValues = (
   token: SqlText,
   newEvents: readonly NewEvent[],
   rows: readonly DeliveryRow[],
-): SqlText[] => [token, rowsToJson(eventColumns, newEvents), rowsToJson(deliveryColumns, rows)];
+): SqlText[] => [token, eventsToJson(newEvents), deliveriesToJson(deliveryColumns, rows)];
 
 /**
  * The SQL expression for the last ordinal that was reserved for the ordering key of row `n`. It looks into a JSON
@@ -266,7 +305,7 @@ export const insertOrderedValues = (
     token,
     keys,
     eventIds: toArrayLiteral(eventIds),
-    deliveries: rowsToJson(deliveryColumns, rows),
+    deliveries: deliveriesToJson(deliveryColumns, rows),
   });
 
 /**
@@ -321,7 +360,7 @@ export const insertDedupedSql = (schema: string, parameter: string, condition: s
 /** Builds the parameters of {@link insertDeduped} and {@link dedupeHolders}. */
 export const dedupedValues = (token: SqlText, rows: readonly DeliveryRow[]): SqlText[] => [
   token,
-  rowsToJson(dedupedColumns, rows),
+  deliveriesToJson(dedupedColumns, rows),
 ];
 
 /**

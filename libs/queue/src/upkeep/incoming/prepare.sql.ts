@@ -203,15 +203,7 @@ WITH prepared AS MATERIALIZED (
   SELECT d.id, d.recipient, least(d.created_at, (SELECT e.occurred_at FROM ${schema}.events e WHERE e.id = d.event_id),
                                   ${purgedSinceSql(schema, '$reactingDestinations::text[]')}) AS occurred_at
     FROM ${schema}.deliveries d WHERE d.id = ANY ($ids::uuid[])
-), purges AS MATERIALIZED (
-  SELECT * FROM ${schema}.noted_purges($channel, (SELECT min(occurred_at) FROM prepared))
-), hashed AS MATERIALIZED (
-  SELECT id, occurred_at, ${schema}.hashed_recipient(recipient) AS recipient
-    FROM prepared WHERE EXISTS (SELECT FROM purges)
-), ${eraseSql(
-    schema,
-    'SELECT h.id FROM hashed h JOIN purges p ON p.purged_at >= h.occurred_at AND h.recipient @> p.recipient',
-  )}
+), ${eraseSql(schema, `SELECT id FROM prepared WHERE ${schema}.was_purged($channel, recipient, occurred_at)`)}
 UPDATE ${schema}.delivery_orderings o
    SET purged_ordinal = (SELECT n.ordinal FROM newest_erased n WHERE n.ordering_key = o.ordering_key)
  WHERE ${isOrderingRowSql(schema, 'newest_erased')}`,
