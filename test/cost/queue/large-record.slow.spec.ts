@@ -83,6 +83,18 @@ it('refuses a call above 128 MiB before it writes anything, and leaves the trans
   expect(await database.query('SELECT FROM deliveries.deliveries')).toHaveLength(handlerCount);
 });
 
+longTest('refuses the deferred deliveries of a transaction that exceed that limit together', async () => {
+  const { recorder } = app();
+  const half = rowsOf('ordered', 270, 250_000);
+
+  const committed = recorder.transaction(async (tx) => {
+    for (const rows of [half, half]) await recorder.record(tx, rows);
+  });
+
+  await expect(committed).rejects.toThrow(/128 MiB.*several transactions/);
+  expect(await database.query('SELECT FROM deliveries.events')).toEqual([]);
+});
+
 longTest.each([
   [50, 240_000],
   [12_000, 1_000],

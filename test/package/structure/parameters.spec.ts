@@ -19,7 +19,7 @@ test('no statement has a third numbered parameter', () => {
 test('only these files compute the number of a parameter', () => {
   expect(filesWith(/\$\$\{|'\$' \+/)).toEqual([
     // It adds each value at the place where a condition uses it.
-    'operations/src/reading/list/selection.ts',
+    'operations/src/core/sql/parameters.ts',
     'queue/src/database/connections/named-sql.ts',
     // Its named parameters follow the numbered ones of a user's query.
     'queue/src/recording/record/insert-query.sql.ts',
