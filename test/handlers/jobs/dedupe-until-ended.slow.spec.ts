@@ -9,6 +9,7 @@ import { queueImports } from '../../support/channels/email-queue';
 import { grantsOf } from '../../support/documented-grants';
 import { record, useApp } from '../../support/fixture';
 import { handlerOf } from '../../support/handlers/handlers';
+import { asApplication } from '../../support/handlers/named-applications';
 import { gate, until } from '../../support/until';
 
 interface Job {
@@ -70,7 +71,11 @@ async function recordUncommitted(app: DeliveriesApp, job: Job, event = wanted): 
 describe('in the testing kit', () => {
   const app = fixture.share(() => {
     const others = Object.entries(companions).map(([name, options]) => noting(name, options));
-    return fixture.start([noting('snapshot'), ...others], { imports: [DeliveriesTestingModule] }, 12);
+    return fixture.start(
+      [noting('snapshot', { retry: ['1h'] }), ...others],
+      { imports: [DeliveriesTestingModule] },
+      12,
+    );
   });
   const tester = () => app().module.get(DeliveriesTester);
   const drain = async () => (await tester().drain({ until: 'settled' }), runs);
@@ -272,6 +277,19 @@ describe('with workers that only commits wake', () => {
     finish.open();
     expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
   });
+});
+
+it('runs a subscribed job that asks for itself once for each request of another application', async () => {
+  const subscribed = eventOf('subscribed');
+  const options = { handlers: { subscribe: true }, imports: [DeliveriesTestingModule] };
+  const worker = await asApplication('worker', () => fixture.start([noting('subscribed')], options));
+  const api = await fixture.start([], { workers: 0 });
+  act = async ({ n }) => void (n < 20 && (await worker.recorder.emit(subscribed({ key: 'a', n: n + 10 }))));
+  for (const n of [1, 3]) {
+    await api.recorder.emit([subscribed({ key: 'a', n }), subscribed({ key: 'a', n: n + 1 })]);
+    await worker.module.get(DeliveriesTester).drain({ until: 'settled' });
+  }
+  expect(runs).toEqual([1, 3]);
 });
 
 it('lets a role that only records lock and free the key of an email handler', async () => {
