@@ -51,6 +51,8 @@ export interface LaneOptions {
   readonly keys?: number | 'rising' | 'scattered';
   /** Uses the keys for `latestOnly` instead of `orderingKey`. */
   readonly latestOnly?: boolean;
+  /** The number of dedupe keys, with `dedupeUntil: 'ended'`. Not with `latestOnly`. */
+  readonly dedupeKeys?: number;
   readonly tenants?: number | 'rising';
   /** The levels of `priority` that jobs are given at random. */
   readonly priorities?: readonly number[];

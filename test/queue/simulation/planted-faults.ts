@@ -32,6 +32,11 @@ export const plantedFaults: Record<RuleName, PlantedFault> = {
   },
   batchContents: { plan: backlog(6, { jobsPerCall: 2 }), handlerOptions: { batchSize: 3 } },
   keyOrder: { plan: backlog(3, { keys: 1 }), handlerOptions: { orderingKey: undefined } },
+  onePendingPerKey: { plan: backlog(2, { dedupeKeys: 1 }), handlerOptions: { dedupeKey: ({ id }: Payload) => id } },
+  freesEndedKeys: {
+    plan: backlog(0, { dedupeKeys: 1, bursts: [0, 1_500].map((atMs) => ({ atMs, count: 1 })) }, { durationMs: 2_000 }),
+    handlerOptions: { dedupeUntil: 'deleted' },
+  },
   concurrencyLimits: { plan: backlog(5, { concurrency: 2 }), handlerOptions: { concurrency: 3 } },
   rateLimit: { plan: backlog(6, { perSecond: 3 }), handlerOptions: { perSecond: 6 } },
   tenantRateLimit: {

@@ -33,7 +33,14 @@ export function randomPlan(seed: number): Plan {
   const batchRetries = seed % 3 > 0;
   const random = new Random(`${seed} tenant rates`);
   const lanes = plan.lanes.map((lane) => withTenantRate(random, lane.jobsPerCall ? { ...lane, batchRetries } : lane));
-  return { ...plan, lanes };
+  const keysRandom = new Random(`${seed} dedupe keys`);
+  return { ...plan, lanes: lanes.map((lane) => withDedupeKeys(keysRandom, lane)) };
+}
+
+/** Gives dedupe keys to a third of the handlers that can have them. */
+function withDedupeKeys(random: Random, lane: LanePlan): LanePlan {
+  if (lane.customer || lane.latestOnly || !random.chance(1 / 3)) return lane;
+  return { ...lane, dedupeKeys: random.pick([2, 8, 30]) };
 }
 
 /** Gives a rate for each tenant to half of the handlers with tenants, and to some that could have them. */

@@ -45,7 +45,7 @@ export interface LaneReport {
 }
 
 export function reportLane(lane: Lane, allJobs: readonly Job[], now: number): LaneReport {
-  const jobs = allJobs.filter((job) => job.lane === lane && job.state !== 'recording');
+  const jobs = allJobs.filter((job) => job.lane === lane && job.state !== 'recording' && job.state !== 'ignored');
   const waitsByAccount = new Map<string, number[]>();
   for (const { account = 'all', committedAt, firstStartAt = now } of jobs.filter(({ state }) => state !== 'replaced')) {
     const waitMs = Math.max(0, Math.round(firstStartAt - committedAt));

@@ -5,6 +5,7 @@ export interface Job {
   readonly id: number;
   readonly lane: Lane;
   readonly key?: string;
+  readonly dedupeKey?: string;
   readonly tenant?: string;
   readonly priority?: number;
   readonly account?: string;
@@ -15,13 +16,15 @@ export interface Job {
   dueAt: number;
   /**
    * `blocked`: it waits in `handlers.around`, which takes a slot. `replaced`: a newer job with its `latestOnly` key has
-   * started.
+   * started. `ignored`: the recorder has reported it as a duplicate.
    */
-  state: 'recording' | 'pending' | 'blocked' | 'running' | 'done' | 'replaced';
+  state: 'recording' | 'pending' | 'blocked' | 'running' | 'done' | 'replaced' | 'ignored';
   attempts: number;
   /** The earliest end of the backoff after its last attempt, if that has failed alone. */
   backoffEndsAt?: number | undefined;
   firstStartAt?: number;
+  /** When its first successful attempt ended. */
+  doneAt?: number;
   /** The process of its last attempt. */
   process?: Process;
   /** Its process has died, perhaps before it stored the outcome. */
@@ -148,9 +151,11 @@ export class Ledger {
     );
   }
 
-  committed(job: Job): void {
+  committed(job: Job, isDuplicate: boolean): void {
     job.committedAt = this.now;
-    if (job.state === 'recording') {
+    if (isDuplicate) {
+      job.state = 'ignored';
+    } else if (job.state === 'recording') {
       job.state = 'pending';
       job.dueAt = this.now;
       job.lane.open.add(job);
@@ -200,6 +205,7 @@ export class Ledger {
     job.lane.lastEndAt = this.now;
     if (dueInMs === undefined) {
       job.state = 'done';
+      job.doneAt ??= this.now;
       job.lane.open.delete(job);
     } else {
       job.state = 'pending';

@@ -57,6 +57,38 @@ export const keyOrder = (ledger: Ledger): Rule => ({
   },
 });
 
+/** The jobs that share a job's dedupe key, and that the recorder has not ignored. */
+const holdersOf = (ledger: Ledger, job: Job): Job[] =>
+  ledger.jobs.filter(
+    (other) =>
+      other !== job && other.lane === job.lane && other.dedupeKey === job.dedupeKey && other.state !== 'ignored',
+  );
+
+/** A dedupe key gets a new job only after the last one is done. */
+export const onePendingPerKey = (ledger: Ledger): Rule => ({
+  atEnd() {
+    const isCommitted = ({ committedAt }: Job): boolean => committedAt < Infinity;
+    const isPendingAt = (job: Job, time: number): boolean => job.committedAt <= time && time < (job.doneAt ?? Infinity);
+    const second = ledger.jobs
+      .filter((job) => job.dedupeKey !== undefined && job.state !== 'ignored' && isCommitted(job))
+      .find((job) => holdersOf(ledger, job).some((other) => isPendingAt(other, job.committedAt)));
+    return second && `job ${second.id} is the second pending one of the dedupe key ${second.dedupeKey}`;
+  },
+});
+
+/** A job is ignored only while another one of its dedupe key is pending, or its outcome may not be stored yet. */
+export const freesEndedKeys = (ledger: Ledger): Rule => ({
+  atEnd() {
+    const mayHoldKey = (holder: Job, job: Job): boolean =>
+      holder.recordedAt <= job.committedAt &&
+      (holder.mayRepeat === true || job.recordedAt < (holder.doneAt ?? Infinity) + inFlightMs);
+    const lost = ledger.jobs.find(
+      (job) => job.state === 'ignored' && !holdersOf(ledger, job).some((holder) => mayHoldKey(holder, job)),
+    );
+    return lost && `job ${lost.id} is ignored, although its dedupe key ${lost.dedupeKey} is free`;
+  },
+});
+
 export const concurrencyLimits = (ledger: Ledger): Rule => ({
   beforeStart(job, process) {
     const { lane } = job;

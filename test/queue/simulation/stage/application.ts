@@ -18,6 +18,7 @@ import { defaults, type LanePlan, type Plan } from '../plan';
 export interface Payload {
   readonly id: number;
   readonly key?: string;
+  readonly dedupeKey?: string;
   readonly tenant?: string;
   readonly priority?: number;
 }
@@ -114,6 +115,8 @@ function handlerOf(lane: LanePlan, settings: ApplicationSettings): Type {
     sendTimeout: lane.sendTimeoutMs,
     orderingKey: lane.latestOnly ? undefined : keyOf,
     latestOnly: lane.latestOnly ? keyOf : undefined,
+    dedupeKey: lane.dedupeKeys ? ({ dedupeKey }: Payload) => dedupeKey : undefined,
+    dedupeUntil: lane.dedupeKeys ? 'ended' : undefined,
     tenant: lane.tenants ? ({ tenant }: Payload) => tenant : undefined,
     priority: lane.priorities ? ({ priority }: Payload) => priority : undefined,
     ...settings.handlerOptions,

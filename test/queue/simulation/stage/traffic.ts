@@ -45,9 +45,10 @@ async function record(stage: Stage, lane: Lane, burst: Burst, random: Random): P
   if (!process) {
     return;
   }
-  const payloads = jobs.map(({ id, key, tenant, priority }) => ({ id, key, tenant, priority }));
+  const payloads = jobs.map(({ id, key, dedupeKey, tenant, priority }) => ({ id, key, dedupeKey, tenant, priority }));
+  let areDuplicates: readonly boolean[];
   try {
-    await world.runIn(process, () => write(process, lane.plan, payloads));
+    areDuplicates = await world.runIn(process, () => write(process, lane.plan, payloads));
   } catch (error) {
     // A process that shuts down refuses to record.
     if (process.isUp) {
@@ -55,30 +56,32 @@ async function record(stage: Stage, lane: Lane, burst: Burst, random: Random): P
     }
     return;
   }
-  for (const job of jobs) {
-    stage.ledger.committed(job);
+  for (const [index, job] of jobs.entries()) {
+    stage.ledger.committed(job, areDuplicates[index]!);
   }
 }
 
-function write({ app }: RunningProcess, lane: LanePlan, payloads: readonly Payload[]): Promise<unknown> {
+/** Records jobs, and returns for each whether it is a duplicate. */
+async function write({ app }: RunningProcess, lane: LanePlan, payloads: readonly Payload[]): Promise<boolean[]> {
   const { customer: tenant, name: type } = lane;
   if (tenant) {
     const messages = payloads.map(({ id, key }) => ({ tenant, type, subject: key, data: { id } }));
-    return app.get(DataSource).transaction((tx) => app.get(Webhooks).publish(tx, messages));
+    await app.get(DataSource).transaction((tx) => app.get(Webhooks).publish(tx, messages));
+    return payloads.map(() => false);
   }
   const recorder = app.get(DeliveryRecorder);
   const events = payloads.map((payload) => eventOf(lane)(payload));
-  if (!lane.recordsInTransaction) {
-    return recorder.emit(events);
-  }
-  return recorder.transaction(async () => {
-    await recorder.emit(events);
+  const emitAndWait = async () => {
+    const results = await recorder.emit(events);
     await world.sleep(3);
-  });
+    return results;
+  };
+  const recorded = await (lane.recordsInTransaction ? recorder.transaction(emitAndWait) : recorder.emit(events));
+  return recorded.map(({ deliveries }) => deliveries[0]?.state === 'duplicate');
 }
 
 function createJob(id: number, lane: Lane, burst: Burst, random: Random): Job {
-  const { keys, tenants, priorities, withoutKey } = lane.plan;
+  const { keys, dedupeKeys, tenants, priorities, withoutKey } = lane.plan;
   const ownNumbers = { rising: id, scattered: (id * 7_919) % 10_000 };
   const choose = (count: number | keyof typeof ownNumbers): number =>
     typeof count === 'number' ? random.below(count) : ownNumbers[count];
@@ -92,6 +95,7 @@ function createJob(id: number, lane: Lane, burst: Burst, random: Random): Job {
     id,
     lane,
     key: key === undefined ? undefined : nameOf('key', key),
+    dedupeKey: dedupeKeys === undefined ? undefined : nameOf('id', choose(dedupeKeys)),
     tenant: tenant === undefined ? undefined : nameOf('tenant', tenant),
     priority: priorities && random.pick(priorities),
     account: burst.account,
