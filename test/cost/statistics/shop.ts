@@ -75,6 +75,7 @@ function handlers(app: () => INestApplication): Type[] {
     handlerOf(paid, { name: 'ordered', orderingKey: byPerson, transactional: true }),
     handlerOf(paid, { name: 'latest', latestOnly: byPerson, recipient, delay: 50 }),
     handlerOf(paid, { name: 'tenants', tenant: byPerson }),
+    handlerOf(paid, { name: 'tenant-rates', tenant: () => 'large', perSecondPerTenant: 15 }),
     handlerOf(paid, { name: 'limited', priority: () => 2, globalConcurrency: 5, perSecond: 1_000 }),
     handlerOf(paid, { name: 'flaky', retry: [20, 20] }, (_, { attempt }) => {
       if (attempt === 1) throw new Error('Once.');

@@ -86,6 +86,8 @@ SELECT DISTINCT ON (endpoint) endpoint, customer, '{order.paid}'::text[], e.sche
   FROM planned JOIN webhook_endpoints e ON e.id = '${largeEndpoint}'
     ON CONFLICT DO NOTHING;
 INSERT INTO webhook_paces (id, next_at) SELECT lane, at FROM planned ON CONFLICT DO NOTHING;
+INSERT INTO delivery_waitlists (id, rate_key, delivery_id, queued_at, due_at)
+SELECT gen_random_uuid(), 'tenant other ' || lane, gen_random_uuid(), at, now() + interval '3 hours' FROM planned;
 INSERT INTO delivery_lanes (channel, lane, held_since, held_until, turn_at, look_at)
 SELECT channel, lane, at, later, later, later FROM planned, LATERAL (SELECT at + interval '3 hours' AS later) l WHERE is_held
     ON CONFLICT DO NOTHING;

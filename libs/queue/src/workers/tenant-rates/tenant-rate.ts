@@ -10,6 +10,11 @@ const maxLeadMs = 100;
 const latenessShare = 0.03;
 /** How much earlier than planned a claim may come. It waits for its permit in its slot. */
 export const toleranceMs = 50;
+/**
+ * How far ahead the turns of a waitlist are planned. On a busy machine, a turn can take longer than the time between
+ * two permits, so the next ones must not wait for it.
+ */
+export const plannedAheadMs = 400;
 
 /** The rate of one tenant of a handler, with all that the statements of its waitlist need. */
 export interface TenantRate {
@@ -47,7 +52,7 @@ export function tenantRateByKey(channel: Channel, handler: string, rateKey: stri
     rateKey,
     intervalMs,
     leadMs: Math.max(0, maxLeadMs - latenessShare * intervalMs),
-    frontSize: 2 + Math.ceil(maxLeadMs / intervalMs),
+    frontSize: 2 + Math.ceil(plannedAheadMs / intervalMs),
     batchSize: rules.batchSize ?? 1,
     maxAge: (channel.lanes?.get(handler) ?? channel).maxAge,
   };

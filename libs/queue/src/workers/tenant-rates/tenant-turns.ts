@@ -6,7 +6,7 @@ import { type Claim, databaseNow } from '../../core/delivery/row';
 import { codeOf } from '../../database/connections/connection-errors';
 import type { Call } from '../send/call';
 import { waitTimedOut } from '../send/outcome-details';
-import { type TenantRate, tenantRateOf, toleranceMs } from './tenant-rate';
+import { plannedAheadMs, type TenantRate, tenantRateOf, toleranceMs } from './tenant-rate';
 import { TurnTimers } from './turn-timers';
 import type { TenantPermit, Waitlists } from './waitlists';
 
@@ -102,14 +102,21 @@ export class TenantTurns {
   }
 
   /**
-   * Moves a waitlist up, and wakes the workers when its first entry is due.
+   * Moves a waitlist up, and wakes the workers when its first entries are due.
    *
    * @returns whether `joining` has joined the list
    */
   private async moveUp(rate: TenantRate, claim: Claim, joining?: Claim): Promise<boolean> {
-    const { isReturned = false, dueInMs = null } =
-      (await this.logFailure(claim, this.parts.waitlists.moveUp(rate, joining))) ?? {};
-    if (dueInMs !== null) this.timers.wakeIn(dueInMs, dueInMs <= rate.intervalMs + maxExtraDrainWaitMs);
+    const {
+      isReturned = false,
+      dueInMs = null,
+      entries = 0,
+    } = (await this.logFailure(claim, this.parts.waitlists.moveUp(rate, joining))) ?? {};
+    if (dueInMs === null) return isReturned;
+    this.timers.wakeIn(dueInMs, dueInMs <= rate.intervalMs + maxExtraDrainWaitMs);
+    const stepMs = Math.max(rate.intervalMs, toleranceMs);
+    const plannedMs = Math.min(plannedAheadMs, entries * rate.intervalMs);
+    for (let laterMs = stepMs; laterMs < plannedMs; laterMs += stepMs) this.timers.wakeIn(dueInMs + laterMs, false);
     return isReturned;
   }
 

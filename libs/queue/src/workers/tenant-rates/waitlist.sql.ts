@@ -37,6 +37,17 @@ const rightOfWay = `interval '1 s'`;
 const maxCheckedEntries = 100;
 
 /**
+ * Returns a query for the entry with this id, and its `position` in the table. It asks for the order of the primary
+ * key. With an equality, a plan that is made while the table is empty may read all of another index that has the id.
+ */
+const entryByIdSql = (schema: string, id: string): string => `
+  SELECT w.ctid AS position, w.queued_at
+    FROM ${schema}.delivery_waitlists w
+   WHERE w.id BETWEEN ${id} AND ${id}
+   ORDER BY w.id
+   LIMIT 1`;
+
+/**
  * Reserves a permit for a claim if it is its turn, and then takes it off the waitlist. Both rates of a handler are
  * reserved for the same time, because a wait for one would make the attempt miss the permit of the other. If a key has
  * no row, the statement inserts one and returns nothing. As in `reserveSql`, the commit doesn't wait for the disk.
@@ -74,9 +85,7 @@ free AS MATERIALIZED (
     FROM locked
   HAVING count(*) = (SELECT count(*) FROM rate)
 ),
-own AS MATERIALIZED (
-  SELECT w.queued_at FROM ${schema}.delivery_waitlists w WHERE w.id = $entryId::uuid
-),
+own AS MATERIALIZED (${entryByIdSql(schema, '$entryId::uuid')}),
 -- Whether the claim would pass an earlier entry. Entries that are due may start in any order among themselves.
 turn AS MATERIALIZED (
   SELECT free.*,
@@ -108,7 +117,7 @@ moved AS (
      AND permit.is_reserved
 ),
 served AS (
-  DELETE FROM ${schema}.delivery_waitlists w WHERE w.id = $entryId::uuid AND (SELECT is_reserved FROM permit)
+  DELETE FROM ${schema}.delivery_waitlists w WHERE w.ctid = (SELECT position FROM own) AND (SELECT is_reserved FROM permit)
 )
 SELECT date_part('epoch', now) * 1000 AS now,
        date_part('epoch', at - now) * 1000 AS ahead,
@@ -132,7 +141,7 @@ const joinDelivery = (schema: string): string =>
 
 /** Returns a query for the first entries of the waitlist $rateKey. */
 const firstEntriesSql = (schema: string, limit: string): string => `
-    SELECT w.*
+    SELECT w.ctid AS position, w.*
       FROM ${schema}.delivery_waitlists w
      WHERE w.rate_key = $rateKey::text
      ORDER BY w.queued_at, w.id
@@ -173,7 +182,7 @@ times AS MATERIALIZED (
 ),
 -- The first entries. PostgreSQL reads only as many of them as the next two queries ask for.
 entry AS MATERIALIZED (
-  SELECT w.id, w.delivery_id, w.queued_at, w.due_at AS listed_due_at, d.due_at, d.waiting_since,
+  SELECT w.position, w.id, w.delivery_id, w.queued_at, d.due_at, d.waiting_since,
          ${isStale} AS is_stale,
          d.claim_token IS NOT NULL AS is_claimed,
          row_number() OVER () AS nth
@@ -184,18 +193,17 @@ front AS MATERIALIZED (
   SELECT * FROM entry WHERE NOT is_stale AND NOT is_claimed LIMIT $frontSize::integer
 ),
 stale AS MATERIALIZED (
-  SELECT w.id
+  SELECT entry.position
     FROM (SELECT *
             FROM entry
            LIMIT (SELECT max(nth) FROM front HAVING count(*) = $frontSize::integer)) entry
-    JOIN ${schema}.delivery_waitlists w ON ${byId('w', 'entry.id')}
+    JOIN ${schema}.delivery_waitlists w ON w.ctid = entry.position
    WHERE entry.is_stale
-     AND w.due_at - entry.listed_due_at = interval '0'
-     AND w.id IS DISTINCT FROM $entryId::uuid
+     AND entry.id IS DISTINCT FROM $entryId::uuid
      FOR UPDATE OF w SKIP LOCKED
 ),
 deleted AS (
-  DELETE FROM ${schema}.delivery_waitlists w WHERE w.id = ANY (ARRAY (SELECT id FROM stale))
+  DELETE FROM ${schema}.delivery_waitlists w WHERE w.ctid = ANY (ARRAY (SELECT position FROM stale))
 ),
 claim AS MATERIALIZED (
   SELECT d.id, d.channel, d.tenant, d.lane, d.due_at, d.waiting_since
@@ -227,7 +235,7 @@ ranked AS (
            WHERE id IS DISTINCT FROM $entryId::uuid
            UNION ALL
           SELECT j.*,
-                 coalesce((SELECT w.queued_at FROM ${schema}.delivery_waitlists w WHERE w.id = j.id), j.due_at),
+                 coalesce((SELECT queued_at FROM (${entryByIdSql(schema, 'j.id')}) w), j.due_at),
                  true
             FROM joining j) listed
 ),
@@ -270,6 +278,7 @@ listed AS (
 )
 SELECT EXISTS (SELECT FROM locked WHERE delivery_id = $claimId::uuid) AS "isReturned",
        (SELECT count(*) FROM stale) >= ${moveBatchSize} AS "hasMoreStale",
+       (SELECT count(*)::integer FROM timed) AS entries,
        (SELECT date_part('epoch', first_due - now()) * 1000 FROM times WHERE EXISTS (SELECT FROM timed)) AS "dueInMs"`,
 );
 
@@ -282,7 +291,7 @@ export const releaseForBatchSql = new NamedSql(
   (schema) => `
 WITH
 locked AS MATERIALIZED (
-  SELECT w.id, w.delivery_id, w.queued_at
+  SELECT w.position, w.delivery_id, w.queued_at
     FROM (${firstEntriesSql(schema, '$count::integer')}) w
     JOIN ${schema}.deliveries d ON ${byId('d', 'w.delivery_id')}
    WHERE ${stillPending('d')}
@@ -292,7 +301,7 @@ locked AS MATERIALIZED (
      FOR UPDATE OF d SKIP LOCKED
 ),
 deleted AS (
-  DELETE FROM ${schema}.delivery_waitlists w WHERE w.id = ANY (ARRAY (SELECT id FROM locked))
+  DELETE FROM ${schema}.delivery_waitlists w WHERE w.ctid = ANY (ARRAY (SELECT position FROM locked))
 )
 UPDATE ${schema}.deliveries d
    SET due_at = locked.queued_at, ready_at = now()

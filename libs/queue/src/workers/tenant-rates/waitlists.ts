@@ -37,6 +37,8 @@ export interface MovedWaitlist {
   readonly isReturned: boolean;
   /** The time until the first entry is due, which may be negative. Null if the list is empty. */
   readonly dueInMs: number | null;
+  /** The number of entries that the statement has seen. The list may have more behind its front. */
+  readonly entries: number;
 }
 
 /** Returns the id of a delivery's entry in a waitlist. All deliveries of a `latestOnly` key share one. */
