@@ -27,7 +27,7 @@ export class Rush {
   }
 
   /** Places the orders of a batch, without payments. They commit together with the delivery's success. */
-  @DeliveryHandler(rushOrdered, { name: 'rush', transactional: true, concurrency: 2 })
+  @DeliveryHandler(rushOrdered, { name: 'rush', transactional: true, concurrency: 2, sendTimeout: '2m' })
   async place({ orders }: PayloadOf<typeof rushOrdered>): Promise<void> {
     const customers = await this.setup.ensureReady();
     await this.orders.place(Array.from({ length: orders }, () => randomOrder(customers)));
