@@ -63,7 +63,7 @@ describe('a new environment with its own schema', () => {
     await deploy([crm], { ...staging, run: [] });
     await deploy([Letters], { ...staging, workers: 0 });
     await deploy([], staging);
-    await deploy([crm], { ...staging, url });
+    await expect(deploy([crm], { ...staging, url })).rejects.toThrow('lacks rights');
     await expect(deploy([crm], staging)).rejects.toThrow(/handler "crm"/);
 
     const blog = { application: 'blog', ownSchema: 'blog' };
