@@ -1,6 +1,6 @@
 import { useApp } from '../support/fixture';
 import type { SenderApp } from '../support/webhooks/sender-app';
-import { noNames, open, startWithPortal } from '../support/webhooks/portal-visitor';
+import { noNames, open, Seen, startWithPortal } from '../support/webhooks/portal-visitor';
 import { firstInCi } from '../support/long-run';
 import { platforms } from '../support/http-platforms';
 
@@ -30,6 +30,8 @@ it.each(platforms.filter((platform) => platform !== 'express'))(
     const page = await form.press('Add endpoint', { url, which: 'all' });
     expect([page.status, page.html]).toEqual([200, expect.stringContaining('whsec_')]);
     expect((await other.webhooks.of(platform).endpoints()).items).toMatchObject([{ url }]);
+    expect((await Seen.at(form.url.replace(/points\/new$/, ''))).text).toContain('hooks.example.com');
+    expect((await Seen.at(form.url.replace(/(?<=\/link\/.{9}).*/, ''))).text).toContain('This link is incomplete');
   },
 );
 

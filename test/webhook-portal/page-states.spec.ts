@@ -75,7 +75,7 @@ it('shows the result of a recovery for an hour', () => {
 
 it('reloads the page of a resent message for two minutes', async () => {
   const message = { createdAt: now, endpoints: [{ endpointId: 'e', state: 'waiting', attempts: [] }] };
-  const webhooks = { endpoints: () => ({ items: [] }), message: () => message };
+  const webhooks = { forPortal: { endpoints: () => [] }, message: () => message };
   const after = (ms: number) =>
     showMessage({ view, webhooks, query: new URLSearchParams(`pending=e.0.${ago(ms).getTime()}`) } as never, 'm');
   expect([await after(119_999), await after(120_000)]).toMatchObject([{ isWaiting: true }, { isWaiting: false }]);

@@ -132,7 +132,7 @@ async function furnish(
   await until('attempts were made', async () => {
     const { items } = await own.endpoints();
     const labels = items.map(({ condition }) => condition.label).join();
-    return labels.endsWith('working,failing,rejecting,disabled') && items[3]!.condition.failed >= 2;
+    return labels.endsWith('working,failing,rejecting,disabled') && items[3]!.recent.failed >= 2;
   });
   await database.query(
     `UPDATE deliveries.webhook_endpoints SET disabled_reason = 'failing', disabled_at = now() - interval '1 day' WHERE id = $1`,

@@ -1,5 +1,5 @@
 import { badge, html, type Html, type HtmlValue, type Tone } from '../../../pages/src';
-import type { EndpointCondition, EndpointSummary } from '../../../webhooks/src';
+import type { EndpointCondition, EndpointSummary, WebhookEndpoint } from '../../../webhooks/src';
 import type { PlainPhraseName } from '../texts/phrases';
 import { responseDetails, diagnosis, resultText } from './causes';
 import { button, code, hiddenField, notice, paragraph, time, type View } from './view';
@@ -84,7 +84,7 @@ export function conditionNotice(view: View, endpoint: EndpointSummary, hasTest: 
  *
  * @param messageId the message to whose page the visitor returns
  */
-export function enableNotice(view: View, { id }: EndpointSummary, messageId?: string): Html {
+export function enableNotice(view: View, { id }: WebhookEndpoint, messageId?: string): Html {
   const { t, canManage } = view;
   const back = messageId === undefined ? undefined : hiddenField('message', messageId);
   const actions = canManage && button(view, `endpoints/${id}/enable`, t('enable'), 'key', back);

@@ -1,5 +1,5 @@
 import { card, heading, html, type Html, type HtmlValue, raw } from '../../../pages/src';
-import type { CatalogEntry, EndpointSummary } from '../../../webhooks/src';
+import type { CatalogEntry, WebhookEndpoint } from '../../../webhooks/src';
 import { errorSummary, field, option, refusalAlert } from './field';
 import { endpointLink } from './names';
 import { typeFields } from './type-fields';
@@ -49,7 +49,7 @@ export function newEndpointPage(view: View, id: string, formState: EndpointForm)
  */
 export function editEndpointPage(
   view: View,
-  endpoint: EndpointSummary,
+  endpoint: WebhookEndpoint,
   stored: EndpointInput,
   formState: EndpointForm,
 ): Page {

@@ -1,5 +1,5 @@
 import { card, heading, html, type Html, type HtmlValue, type Row, table } from '../../../pages/src';
-import type { EndpointSummary } from '../../../webhooks/src';
+import type { EndpointSummary, WebhookEndpoint } from '../../../webhooks/src';
 import { causeLines, conditionBadge } from './condition';
 import { breakableUrl, endpointLink, endpointNames } from './names';
 import { emptyState, joined, type Page, paragraph, time, type View } from './view';
@@ -65,7 +65,7 @@ function recentSuccessRate({ t, times }: View, { recent: { accepted, failed, cap
 }
 
 /** Renders the URL of an endpoint, or a note that it can't be read. */
-export const endpointUrl = ({ t }: View, { url }: EndpointSummary): Html =>
+export const endpointUrl = ({ t }: View, { url }: WebhookEndpoint): Html =>
   url === undefined ? t('unreadableUrl') : html`<code>${breakableUrl(url)}</code>`;
 
 /**

@@ -1,5 +1,5 @@
 import { bodyView, card, facts, heading, html, type Html } from '../../../pages/src';
-import type { EndpointSummary, MessageDetail, WebhookAttempt } from '../../../webhooks/src';
+import type { WebhookEndpoint, MessageDetail, WebhookAttempt } from '../../../webhooks/src';
 import { messageAttempts, stateBadge } from './attempts';
 import { enableNotice } from './condition';
 import { endpointUrl } from './endpoints-page';
@@ -23,7 +23,7 @@ import {
 export interface MessageView {
   readonly message: MessageDetail;
   /** The tenant's endpoints. Removed ones are missing, although the message may name them. */
-  readonly endpoints: readonly EndpointSummary[];
+  readonly endpoints: readonly WebhookEndpoint[];
   /** The endpoint in whose format the message has its body. */
   readonly bodyEndpointId: string | undefined;
   /** Whether the message was just sent again, and that attempt has not ended. */
@@ -85,7 +85,7 @@ function contentCard(
   const isFiltered = message.endpoints.some(({ endpointId, filtered }) => endpointId === bodyEndpointId && filtered);
   const raw = t(isFiltered ? 'rawUnsent' : 'raw');
   const texts = { label: t('content'), raw, copy: t('copy'), copied: t('copied'), download: t('download') };
-  const nameOf = ({ id }: EndpointSummary): string => names.get(id) ?? id;
+  const nameOf = ({ id }: WebhookEndpoint): string => names.get(id) ?? id;
   const current = endpoints.find(({ id }) => id === bodyEndpointId);
   const others = endpoints.filter(
     (candidate) => candidate !== current && message.endpoints.some(({ endpointId }) => endpointId === candidate.id),
@@ -106,7 +106,7 @@ function endpointCard(
   view: View,
   message: MessageDetail,
   atEndpoint: MessageDetail['endpoints'][number],
-  endpoint: EndpointSummary,
+  endpoint: WebhookEndpoint,
   name: string | undefined,
 ): Html {
   const { t, canManage } = view;

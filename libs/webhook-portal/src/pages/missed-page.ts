@@ -1,5 +1,5 @@
 import { card, heading, html, type Html, type HtmlValue } from '../../../pages/src';
-import type { EndpointSummary, Recovery, TenantWebhooks } from '../../../webhooks/src';
+import type { WebhookEndpoint, Recovery, TenantWebhooks } from '../../../webhooks/src';
 import { enableNotice } from './condition';
 import { selectField } from './field';
 import { type FilterErrors, spanFields, type SpanInput } from './message-filter';
@@ -29,7 +29,7 @@ type MissedList = Awaited<ReturnType<TenantWebhooks['forPortal']['missed']>>;
 
 /** The data that the page with an endpoint's missed messages shows. */
 export interface MissedView {
-  readonly endpoint: EndpointSummary;
+  readonly endpoint: WebhookEndpoint;
   readonly input: MissedInput;
   readonly errors: FilterErrors;
   /** Undefined if a field is invalid. */

@@ -1,5 +1,5 @@
 import { card, html, type Html, type HtmlValue, table } from '../../../pages/src';
-import type { EndpointSummary, MessageAtEndpoint, MessageSummary, WebhookPage } from '../../../webhooks/src';
+import type { WebhookEndpoint, MessageAtEndpoint, MessageSummary, WebhookPage } from '../../../webhooks/src';
 import { stateBadge } from './attempts';
 import { messageLink } from './names';
 import { form, isolatedText, hiddenField, type View } from './view';
@@ -8,7 +8,7 @@ import { form, isolatedText, hiddenField, type View } from './view';
 const maxBlockingRows = 5;
 
 /** Renders the card with the messages for which others wait at an ordered endpoint. */
-export function blockingCard(view: View, endpoint: EndpointSummary, page: WebhookPage<MessageSummary>): HtmlValue {
+export function blockingCard(view: View, endpoint: WebhookEndpoint, page: WebhookPage<MessageSummary>): HtmlValue {
   const { t, root, canManage } = view;
   if (page.items.length === 0) return false;
   const rows = page.items.slice(0, maxBlockingRows).map((message) => {
@@ -59,7 +59,7 @@ export function messageActions(
   view: View,
   id: string,
   { endpointId, state, blocks, waitsFor }: MessageAtEndpoint,
-  { status }: EndpointSummary,
+  { status }: WebhookEndpoint,
   fields?: Html,
 ): HtmlValue {
   const { t, canManage } = view;

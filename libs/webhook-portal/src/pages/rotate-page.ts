@@ -1,6 +1,6 @@
 import { card, heading, html, type Html } from '../../../pages/src';
 import { dayMs } from '../../../utils/src';
-import type { EndpointSummary, WebhookEndpoint } from '../../../webhooks/src';
+import type { WebhookEndpoint } from '../../../webhooks/src';
 import { option, refusalAlert } from './field';
 import { endpointLink } from './names';
 import { button, form, hiddenField, notice, type Page, type Refusal, time, type View } from './view';
@@ -39,7 +39,7 @@ export const revokeButton = (view: View, endpoint: WebhookEndpoint): Html =>
  *
  * @param hasRevoked whether the visitor has just revoked them
  */
-export function rotatePage(view: View, endpoint: EndpointSummary, hasRevoked: boolean, refusal?: Refusal): Page {
+export function rotatePage(view: View, endpoint: WebhookEndpoint, hasRevoked: boolean, refusal?: Refusal): Page {
   const { t, root } = view;
   const { id, secretId, oldSecretsExpireAt } = endpoint;
   const path = `endpoints/${id}`;

@@ -11,7 +11,7 @@ import { changedSettings, mergeEdits, shownInput } from './endpoint-edits';
 import { enteredInput, toEndpointSettings, storedInput, withErrors } from './endpoint-input';
 import { maxPendingMs, waitForManualAttempt } from './manual-attempts';
 import { read } from './read';
-import { allEndpoints, idempotencyOption, type Visit } from './visit';
+import { idempotencyOption, type Visit } from './visit';
 
 export async function showEndpoints({ view, webhooks, maxEndpoints, query }: Visit): Promise<Page> {
   const { items, next } = await webhooks.endpoints(query.get('after') || undefined);
@@ -51,7 +51,7 @@ export async function createEndpoint({ view, webhooks, catalog, form, maxEndpoin
     if (!(error instanceof WebhookStateError)) {
       return newEndpointPage(view, id, { ...withErrors(view, input, error), catalog });
     }
-    const isFull = (await allEndpoints(webhooks)).length >= maxEndpoints;
+    const isFull = (await webhooks.forPortal.endpoints()).length >= maxEndpoints;
     const text = isFull ? view.t('limitReached', { count: maxEndpoints }) : view.t('addedBefore');
     return newEndpointPage(view, uuidv7(), { input, errors: {}, refusal: { text, status: 409 }, catalog });
   }
@@ -103,14 +103,14 @@ async function findTestResult(
 }
 
 export async function editEndpoint({ view, webhooks, catalog }: Visit, id: string): Promise<Page> {
-  const endpoint = await webhooks.endpoint(id);
+  const endpoint = await webhooks.forPortal.endpoint(id);
   const stored = storedInput(endpoint);
   return editEndpointPage(view, endpoint, stored, { input: stored, errors: {}, catalog });
 }
 
 /** Saves what the visitor has changed in the form, and keeps what others have saved since it was opened. */
 export async function updateEndpoint({ view, webhooks, catalog, form }: Visit, id: string): Promise<Page | Redirect> {
-  const endpoint = await webhooks.endpoint(id);
+  const endpoint = await webhooks.forPortal.endpoint(id);
   const stored = storedInput(endpoint);
   const input = mergeEdits(shownInput(form) ?? stored, enteredInput(form), stored);
   try {
@@ -139,7 +139,7 @@ export async function disableEndpoint({ webhooks }: Visit, id: string): Promise<
 /** Enables an endpoint, and redirects to it, or to the message from whose page the form came. */
 export async function enableEndpoint({ webhooks, form }: Visit, id: string): Promise<Redirect> {
   // Enabling counts as a repair, so a second click would end the warning of an endpoint that is failing again.
-  if ((await webhooks.endpoint(id)).status === 'disabled') await webhooks.enable(id);
+  if ((await webhooks.forPortal.endpoint(id)).status === 'disabled') await webhooks.enable(id);
   const message = parseUuid(form.get('message'));
   return message === undefined ? redirectToEndpoint(id) : { goTo: `messages/${message}` };
 }

@@ -2,7 +2,7 @@ import {
   type EndpointChanges,
   WebhookInputError,
   WebhookLimitError,
-  type EndpointSummary,
+  type WebhookEndpoint,
 } from '../../../webhooks/src';
 import type { EndpointField, EndpointForm, EndpointInput } from '../pages/endpoint-form';
 import type { View } from '../pages/view';
@@ -21,7 +21,7 @@ export const storedInput = ({
   headerNames,
   perSecond,
   ordered = false,
-}: EndpointSummary): EndpointInput => ({
+}: WebhookEndpoint): EndpointInput => ({
   url,
   description,
   eventTypes: eventTypes === '*' ? ['*'] : eventTypes,

@@ -7,11 +7,11 @@ import type { Redirect, Page } from '../pages/view';
 import { fieldErrorText } from './field-errors';
 import { readMessageQuery } from './message-query';
 import { attemptsAtEndpoint, maxPendingMs, waitForManualAttempt } from './manual-attempts';
-import { allEndpoints, type Download, idempotencyOption, type Visit } from './visit';
+import { type Download, idempotencyOption, type Visit } from './visit';
 
 export async function showMessages(visit: Visit): Promise<Page> {
   const { view, webhooks, catalog, query } = visit;
-  const endpoints = await allEndpoints(webhooks);
+  const endpoints = await webhooks.forPortal.endpoints();
   const names = endpointNames(endpoints);
   const { filter, ...read } = readMessageQuery(visit, [...names.keys()]);
   const before = query.get('before');
@@ -41,7 +41,7 @@ export async function showMessages(visit: Visit): Promise<Page> {
 
 /** Answers with a CSV file of all messages that match the filter. */
 export async function exportMessages(visit: Visit): Promise<Download | Redirect> {
-  const endpoints = (await allEndpoints(visit.webhooks)).map(({ id }) => id);
+  const endpoints = (await visit.webhooks.forPortal.endpoints()).map(({ id }) => id);
   const { filter, warnings } = readMessageQuery(visit, endpoints);
   // The page with the list shows what is wrong with the filter.
   if (!filter || warnings.length > 0) return { goTo: `messages?${visit.query.toString()}` };
@@ -53,7 +53,7 @@ export async function exportMessages(visit: Visit): Promise<Download | Redirect>
  * previous manual attempt, and the time at which the visitor asked for the next.
  */
 export async function showMessage({ view, webhooks, query }: Visit, id: string): Promise<Page> {
-  const endpoints = await allEndpoints(webhooks);
+  const endpoints = await webhooks.forPortal.endpoints();
   const forFirstEndpoint = await webhooks.message(id);
   const recipientIds = forFirstEndpoint.endpoints.map(({ endpointId }) => endpointId);
   // A link may name an endpoint that has been removed since, or one in whose format the message was never sent.

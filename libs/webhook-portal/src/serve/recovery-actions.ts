@@ -25,7 +25,7 @@ export async function showMissed({ view, webhooks, query }: Visit, id: string): 
   const recovery = await webhooks.recovery(id);
   return missedPage(view, {
     ...fields,
-    endpoint: await webhooks.endpoint(id),
+    endpoint: await webhooks.forPortal.endpoint(id),
     missed: filter && (await webhooks.forPortal.missed(id, filter, before)),
     isOlder: before !== undefined,
     running: recovery?.state === 'sending' ? recovery : undefined,

@@ -8,7 +8,7 @@ import { read } from './read';
 import { idempotencyOption, type Visit } from './visit';
 
 export async function showRotatePage({ view, webhooks, query }: Visit, id: string): Promise<Page> {
-  return rotatePage(view, await webhooks.endpoint(id), query.has('revoked'));
+  return rotatePage(view, await webhooks.forPortal.endpoint(id), query.has('revoked'));
 }
 
 /** Rotates an endpoint's secret and shows the new one. The old one stays valid for a day, or ends at once. */
@@ -20,7 +20,7 @@ export async function rotateSecret({ view, webhooks, form }: Visit, id: string):
   try {
     const options = { overlap, replaces, [dropsUnusedSecret]: true, ...idempotencyOption(form) } as const;
     const secrets = await webhooks.rotateSecret(id, options);
-    const endpoint = await webhooks.endpoint(id);
+    const endpoint = await webhooks.forPortal.endpoint(id);
     const until = endpoint.oldSecretsExpireAt;
     const duringOverlap = hasSingleSignature(endpoint) ? 'oldSecretSignsUntil' : 'secretRotated';
     const aboutOld = until ? t(duringOverlap, { until: time(view, until) }) : t('secretEnded');
@@ -28,7 +28,7 @@ export async function rotateSecret({ view, webhooks, form }: Visit, id: string):
   } catch (error) {
     if (!(error instanceof WebhookStateError)) throw error;
     // The form was sent again much later, or from an old tab. Without an overlap, that fails only once its secret has ended.
-    const endpoint = await webhooks.endpoint(id);
+    const endpoint = await webhooks.forPortal.endpoint(id);
     if (endpoint.secretId === replaces) {
       return rotatePage(view, endpoint, false, { text: t('tooManySecrets'), status: 409 });
     }

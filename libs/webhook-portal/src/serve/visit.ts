@@ -1,5 +1,5 @@
 import type { StreamableFile } from '@nestjs/common';
-import type { CatalogEntry, EndpointSummary, TenantWebhooks } from '../../../webhooks/src';
+import type { CatalogEntry, TenantWebhooks } from '../../../webhooks/src';
 import type { FindExampleHeaders } from '../pages/events-page';
 import type { Redirect, Page, View } from '../pages/view';
 
@@ -31,10 +31,4 @@ export type Action = (visit: Visit) => Answer | Promise<Answer>;
 export function idempotencyOption(form: URLSearchParams): { readonly idempotencyKey?: string } {
   const idempotencyKey = form.get('once');
   return idempotencyKey ? { idempotencyKey } : {};
-}
-
-/** Loads all endpoints of the visitor, page by page. */
-export async function allEndpoints(webhooks: TenantWebhooks, after?: string): Promise<EndpointSummary[]> {
-  const { items, next } = await webhooks.endpoints(after);
-  return [...items, ...(next === undefined ? [] : await allEndpoints(webhooks, next))];
 }

@@ -277,7 +277,7 @@ export const english = {
   missedTitle: 'Missed messages',
   openMissed: 'Send missed messages',
   showSelection: 'Show',
-  spanHint: 'The times select failed messages by when they failed. Waiting messages are always included.',
+  spanHint: 'The times select failed messages by when they failed. They don’t apply to waiting messages.',
   selectionChanged: 'Nothing was sent yet, because you have changed the selection. Check the list, then send it.',
   nothingMissed: 'No message is waiting or has failed.',
   listedPartly: 'The list has only a part of them.',

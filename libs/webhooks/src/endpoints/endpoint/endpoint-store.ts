@@ -281,7 +281,7 @@ export class EndpointStore {
     });
   }
 
-  async list(tenant: string, after: string, limit: number): Promise<StoredEndpoint[]> {
+  async list(tenant: string, after: string, limit: number | null): Promise<StoredEndpoint[]> {
     const rows: CurrentRow[] = await this.tables.database.rows(listEndpointsSql, { tenant, after, limit });
     return rows.map((row) => ({ row, content: this.tryOpenContent(row) }));
   }

@@ -1,6 +1,7 @@
-import { MAX } from 'uuid';
+import { MAX, NIL } from 'uuid';
 import { messageIdOf } from '../../core/sign/values';
-import type { Repeatable } from '../endpoint/endpoint-views';
+import { toEndpointView } from '../endpoint/endpoint-store';
+import type { Repeatable, WebhookEndpoint } from '../endpoint/endpoint-views';
 import { decodeCursor } from '../log/message-log';
 import { containingNameSql } from '../log/message-search';
 import { messagesPerPage, type MessageSummary, type WebhookPage } from '../message/message-views';
@@ -14,6 +15,21 @@ import type { TenantScope } from './tenant-scope';
  */
 export class PortalCalls {
   constructor(private readonly scope: TenantScope) {}
+
+  /** Returns an endpoint without its condition, whose counts take longer the more messages it has missed. */
+  endpoint(id: string): Promise<WebhookEndpoint> {
+    const { disableAfterMs } = this.scope.parts;
+    return this.scope.withEndpoint(id, ({ row, content }) =>
+      Promise.resolve(toEndpointView(row, content, disableAfterMs)),
+    );
+  }
+
+  /** Returns all endpoints of the tenant without their conditions. */
+  async endpoints(): Promise<WebhookEndpoint[]> {
+    const { tenant, parts } = this.scope;
+    const stored = await this.scope.runExclusive(() => parts.store.list(tenant, NIL, null));
+    return stored.map(({ row, content }) => toEndpointView(row, content, parts.disableAfterMs));
+  }
 
   /**
    * Counts and lists the messages that {@link recover} would send, newest first.
