@@ -40,7 +40,7 @@ const zoneCookie = 'nest-deliveries-zone';
 
 /** Creates the controllers of a portal module. Each module gets its own classes, because paths and guards differ. */
 export function portalControllers({ path, linkDecorators, session }: ResolvedEarlyOptions): Type[] {
-  const publicControllers = [linkController(path), cutLinkController(path), assetController(path)];
+  const publicControllers = [linkController(path), assetController(path), cutLinkController(path)];
   for (const controller of publicControllers) decorateRoutes(controller, linkDecorators);
   if (!session) return publicControllers;
   const signedIn = sessionController(path, session);
