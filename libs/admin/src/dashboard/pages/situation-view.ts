@@ -212,7 +212,7 @@ export const sendAllLabel = (channel: string | null): string => (hasHandlers(cha
 
 /** Explains how a bulk operation tries each receiver or handler before it sends the rest. */
 export const probeExplanation =
-  'Deliveries first go one at a time, and stop if their receiver or handler keeps failing. ' +
+  'Deliveries first go one at a time, and stop if they keep failing. ' +
   'The rest follow once one has succeeded or was itself rejected, such as with 400.';
 
 /** The explanation in the menu of a bulk operation: how many deliveries it has, and that one is tried first. */
