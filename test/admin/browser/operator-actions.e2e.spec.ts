@@ -178,7 +178,8 @@ describeInBrowser('what an operator does', () => {
 
   it('cannot start a replay whose fields were changed after its preview', async () => {
     exportEnd.open();
-    const { deliveries } = await record(app.nest, exportAsked({}));
+    await record(app.nest, exportAsked({}));
+    const { deliveries } = await app.operations.list({ handler: 'export' });
     await ended([deliveries[0]!.id], 'succeeded');
     await page.goto(`${app.url}replay?handler=export&again=true&preview=true`);
     expect(await button(/^Replay/).count()).toBe(3);

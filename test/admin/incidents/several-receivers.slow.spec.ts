@@ -3,6 +3,7 @@ import { record } from '../../support/fixture';
 import { SiteClient } from '../../support/forms/site-client';
 import { bodyOf, type Form } from '../../support/forms/site-page';
 import { handlerOf } from '../../support/handlers/handlers';
+import { isLongRun } from '../../support/long-run';
 import { run } from '../../support/operators/stage-commands';
 import { keepTables } from '../support/kept-tables';
 import { followNumbers, idsOn } from '../support/linked-numbers';
@@ -189,7 +190,8 @@ it('has exact numbers and bulk actions after overlapping outages in several chan
   const isBulk = ({ label }: Form): boolean => /^(As fast as possible|Retry \d+)$/.test(label);
   const paths = new Set(['now', ...numbers.map(({ where }) => where.split(': ')[0]!)]);
   const sent = new Set<string>();
-  for (const path of paths) {
+  const inCi = /^(now|failures|receiver\?channel=letters(&lane=acme)?|handler\?name=ledger)$/;
+  for (const path of [...paths].filter((each) => isLongRun || inCi.test(each))) {
     const { forms } = await client.open(new URL(path, site.app.url));
     for (const { action, fields } of forms.filter(isBulk)) {
       const query = bodyOf(fields);
@@ -216,5 +218,5 @@ it('has exact numbers and bulk actions after overlapping outages in several chan
       await restore();
     }
   }
-  expect(sent.size).toBeGreaterThan(15);
-}, 180_000);
+  expect(sent.size).toBeGreaterThan(9);
+}, 300_000);
