@@ -6,7 +6,11 @@ import { emailHandlerOf, report, useApplications } from '../../support/handlers/
 
 const fixture = useApplications();
 const [invoices, crm] = [handlerOf(orderPaid, { name: 'invoices' }), handlerOf(orderPaid, { name: 'crm' })];
-const keeping = (time: '1h' | '90d' | 'manual') => ({ retention: { succeeded: time, failed: time, cancelled: time } });
+/** The applications record the same event type, and each handles only its own events. */
+const keeping = (time: '1h' | '90d' | 'manual') => ({
+  retention: { succeeded: time, failed: time, cancelled: time },
+  handlers: { subscribe: false },
+});
 const left = async (name: string) => (await fixture.rows(`destination LIKE '${name} %'`)).length;
 
 it('keeps each handler’s deliveries for its own retention, whichever application cleans up', async () => {
@@ -82,7 +86,7 @@ it('expires deliveries and emails only at their handler’s own maxAge', async (
   const options = (maxAge: '1h' | '10d') => ({
     ...withEmail(),
     workers: 0,
-    handlers: { maxAge },
+    handlers: { maxAge, subscribe: false },
     channels: { 'email.handlers': { maxAge } },
   });
   const shop = await fixture.start('shop', [crm, emailHandlerOf('receipt')], options('1h'));
