@@ -2336,13 +2336,15 @@ CREATE OR REPLACE FUNCTION deliveries.was_purged(of_channel text, person jsonb, 
  SET enable_seqscan TO 'off'
  SET enable_bitmapscan TO 'off'
  SET jit TO 'off'
+ SET enable_sort TO 'off'
 AS $function$
 DECLARE hashed jsonb;
 BEGIN
   IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'DELETE') THEN
     RAISE EXCEPTION 'permission denied for table deliveries' USING ERRCODE = 'insufficient_privilege';
   END IF;
-  IF ((SELECT max(m.purged_at) FROM "deliveries".delivery_purges m) >= since) IS NOT TRUE THEN RETURN false; END IF;
+  PERFORM FROM "deliveries".delivery_purges m WHERE m.purged_at >= since ORDER BY m.purged_at LIMIT 1;
+  IF NOT FOUND THEN RETURN false; END IF;
   hashed := "deliveries".hashed_recipient(person);
   -- OFFSET keeps the planner from using the index of times.
   RETURN EXISTS (

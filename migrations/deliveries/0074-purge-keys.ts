@@ -5,19 +5,19 @@ import { caller } from './callers.sql';
 import type { MigrationStep } from './step';
 
 /** Plans are cached, and one that was made while the table was small would read all of it later. */
-const settings =
+export const settings =
   'SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off';
 
 /** The prefix of a purge that has no values, and so could match any recipient. */
-const noValuePrefix = `repeat('0', 16)`;
+export const noValuePrefix = `repeat('0', 16)`;
 
 /** Selects the `prefix` of ids for each value in a result of `hashed_recipient`. */
-const prefixesSql = (hashed: string): string =>
+export const prefixesSql = (hashed: string): string =>
   `SELECT left(encode(sha256(convert_to(leaf::text, 'UTF8')), 'hex'), 16) AS prefix
      FROM jsonb_path_query(${hashed}, 'strict $.** ? (@.type() == "string")') leaf`;
 
 /** SQL condition: the id of the purge `m` begins with `k.prefix`. */
-const hasPrefix = `m.id BETWEEN (k.prefix || repeat('0', 16))::uuid AND (k.prefix || repeat('f', 16))::uuid`;
+export const hasPrefix = `m.id BETWEEN (k.prefix || repeat('0', 16))::uuid AND (k.prefix || repeat('f', 16))::uuid`;
 
 /**
  * Gives new purges such ids. It is a trigger, so that it also applies to a purge that has waited for this step's lock.

@@ -66,6 +66,7 @@ import { sharedPayloadsStep } from './0073-shared-payloads';
 import { oldPurgesStep, purgeKeysStep } from './0074-purge-keys';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
+import { purgeLookupsStep } from './0076-purge-lookups';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
 import {
   workerFunctionsStep24,
@@ -153,6 +154,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   sharedPayloadsStep,
   purgeKeysStep,
   oldPurgesStep,
+  purgeLookupsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -87,6 +87,7 @@ const frozen: string[] = [
   '73 DeliveriesSharePayloads1770940800000 faa7e685b5979001b8f744d2d3879088',
   '74 DeliveriesKeyPurges1771027200000 f5396898cd325879ece77d64b62403cb',
   '75 DeliveriesKeyOldPurges1771113600000 e829429da5587252b8722e5d19927308',
+  '76 DeliveriesFindLaterPurges1771200000000 02966c59fa0ec1f0f9e7ab3d2c5895a3',
 ];
 
 it('no migration has changed, and each is frozen', () => {
