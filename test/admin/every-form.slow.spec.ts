@@ -42,6 +42,10 @@ it('lets every form be sent twice, and from a stale page', async () => {
   const { forms, faults } = await checkForms({
     async start() {
       await restore();
+      // Results leave the pages after two minutes, and failures become an outage after one.
+      await database.query(`
+        UPDATE deliveries.delivery_operations SET ended_at = now();
+        UPDATE deliveries.delivery_receivers SET failing_since = now() WHERE failing_since IS NOT NULL`);
       return { urls: [`${site.app.url}now`], cookie: 'operator=grace' };
     },
     settle: site.settle,
