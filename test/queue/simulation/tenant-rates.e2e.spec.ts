@@ -37,7 +37,9 @@ it.each<[number, string, Partial<LanePlan>]>([
   const report = await play({ workers: 3, durationMs: 1_000, lanes });
   // The jobs of a batch have one start.
   const starts = [...new Map(report.starts.map((start) => [`${start.tenant} ${start.atMs}`, start])).values()];
-  expect(starts).toHaveLength((tenants.length * count) / (options.jobsPerCall ?? 1));
+  expect(report.starts).toHaveLength(tenants.length * count);
+  // A scan can take a delivery just before it joins a batch, so not every batch is full.
+  expect(report.starts.length / starts.length).toBeGreaterThan(0.8 * (options.jobsPerCall ?? 1));
   expect(Math.min(...usedShares(starts, perSecondPerTenant))).toBeGreaterThan(0.9);
 });
 
