@@ -61,12 +61,12 @@ import { retentionsStep } from './0068-retentions';
 import { knownApplicationsStep } from './0069-known-applications';
 import { endedKeysStep } from './0070-ended-keys';
 import { waitlistsStep } from './0071-waitlists';
-import { automaticSubscriptionsStep } from './0072-automatic-subscriptions';
-import { sharedPayloadsStep } from './0073-shared-payloads';
-import { oldPurgesStep, purgeKeysStep } from './0074-purge-keys';
+import { sharedPayloadsStep } from './0072-shared-payloads';
+import { oldPurgesStep, purgeKeysStep } from './0073-purge-keys';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
-import { purgeLookupsStep } from './0076-purge-lookups';
+import { purgeLookupsStep } from './0075-purge-lookups';
+import { automaticSubscriptionsStep } from './0076-automatic-subscriptions';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
 import {
   workerFunctionsStep24,
@@ -150,11 +150,11 @@ export const migrationSteps: readonly MigrationStep[] = [
   knownApplicationsStep,
   endedKeysStep,
   waitlistsStep,
-  automaticSubscriptionsStep,
   sharedPayloadsStep,
   purgeKeysStep,
   oldPurgesStep,
   purgeLookupsStep,
+  automaticSubscriptionsStep,
 ];
 
 /** The schema version that this release requires. */

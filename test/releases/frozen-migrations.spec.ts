@@ -83,11 +83,11 @@ const frozen: string[] = [
   '69 DeliveriesRememberApplications1770595200000 aeb8b937699dc479035542d8b5771009',
   '70 DeliveriesFreeEndedKeys1770681600000 306bbaa47c20a1e9677786e52cbea615',
   '71 DeliveriesAddWaitlists1770768000000 92e72c75c974ba19dc5075dac398bb7a',
-  '72 DeliveriesSubscribeAutomatically1770854400000 dfe1dff6133dbe632dd6bea0cf00a982',
-  '73 DeliveriesSharePayloads1770940800000 faa7e685b5979001b8f744d2d3879088',
-  '74 DeliveriesKeyPurges1771027200000 f5396898cd325879ece77d64b62403cb',
-  '75 DeliveriesKeyOldPurges1771113600000 e829429da5587252b8722e5d19927308',
-  '76 DeliveriesFindLaterPurges1771200000000 02966c59fa0ec1f0f9e7ab3d2c5895a3',
+  '72 DeliveriesSharePayloads1770854400000 faa7e685b5979001b8f744d2d3879088',
+  '73 DeliveriesKeyPurges1770940800000 f5396898cd325879ece77d64b62403cb',
+  '74 DeliveriesKeyOldPurges1771027200000 e829429da5587252b8722e5d19927308',
+  '75 DeliveriesFindLaterPurges1771113600000 02966c59fa0ec1f0f9e7ab3d2c5895a3',
+  '76 DeliveriesSubscribeAutomatically1771200000000 dfe1dff6133dbe632dd6bea0cf00a982',
 ];
 
 it('no migration has changed, and each is frozen', () => {

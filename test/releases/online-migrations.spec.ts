@@ -1,7 +1,8 @@
 import { applyMigrations, currentVersion, type MigrationStep } from 'nest-deliveries/migrations';
 import { migrationSteps } from '../../migrations/deliveries/steps';
+import { lastRelease } from '../support/releases/checkout';
 import type { TestDatabase } from '../support/test-database';
-import { restore } from './support/fixture';
+import { readFixture, restore } from './support/fixture';
 
 /** Tables whose size doesn't depend on traffic or on the number of customers. A step may read them. */
 const small = [
@@ -17,7 +18,7 @@ const small = [
 const lastOfflineVersion = 13;
 
 /** The steps that convert stored rows. They may read growing tables, and must lock none. */
-const conversions = [66, 69, 75];
+const conversions = [66, 69, 74];
 
 /** The modes that wait for writers or for a vacuum, weakest first. */
 const modes = {
@@ -88,6 +89,15 @@ it.each(migrationSteps.slice(lastOfflineVersion).map((step) => [step.version, st
     expect(conversions.includes(version) ? Object.keys(locks) : reads).toEqual([]);
   },
 );
+
+it('no conversion since the last release follows a lock that would make recording or sending wait for it', () => {
+  // With the application's own migrations, all missing steps share one transaction, and so keep their locks.
+  const lastReleaseVersion = readFixture(lastRelease).rows.schema_migrations!.length;
+  const earlierSteps = migrationSteps.slice(lastReleaseVersion, conversions.at(-1));
+  const locked = earlierSteps.flatMap((step) => Object.keys(step.locks ?? {}));
+
+  expect(locked).toEqual(['delivery_retentions', 'delivery_purges']);
+});
 
 describe('the check', () => {
   const effects = (sql: string): Promise<Effects> =>

@@ -101,8 +101,8 @@ const modeOf = (row: string): string =>
 
 /** Subscribes a handler that misses the events of another application, and notes which events it has to get. */
 export const automaticSubscriptionsStep: MigrationStep = {
-  version: 72,
-  name: 'DeliveriesSubscribeAutomatically1770854400000',
+  version: 76,
+  name: 'DeliveriesSubscribeAutomatically1771200000000',
   locks: { delivery_handlers: 'ACCESS EXCLUSIVE' },
   up: (schema) => [
     `ALTER TABLE ${schema}.delivery_handlers ADD applications text[] NOT NULL DEFAULT '{}', ADD started_at timestamptz NOT NULL DEFAULT now(),

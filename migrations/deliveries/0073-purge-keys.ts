@@ -24,8 +24,8 @@ export const hasPrefix = `m.id BETWEEN (k.prefix || repeat('0', 16))::uuid AND (
  * It prefers the value with the fewest purges, because all may share one, such as `type: 'user'`.
  */
 export const purgeKeysStep: MigrationStep = {
-  version: 74,
-  name: 'DeliveriesKeyPurges1771027200000',
+  version: 73,
+  name: 'DeliveriesKeyPurges1770940800000',
   locks: { delivery_purges: 'SHARE ROW EXCLUSIVE' },
   up: (schema) => [
     `CREATE FUNCTION ${schema}.key_purge() RETURNS trigger LANGUAGE plpgsql ${settings} AS $$
@@ -62,7 +62,7 @@ END $$`,
 
 /** Gives the stored purges such ids, through the trigger. It reads them all, so it must stay a step without table locks. */
 export const oldPurgesStep: MigrationStep = {
-  version: 75,
-  name: 'DeliveriesKeyOldPurges1771113600000',
+  version: 74,
+  name: 'DeliveriesKeyOldPurges1771027200000',
   up: (schema) => [`UPDATE ${schema}.delivery_purges SET recipient = recipient`],
 };

@@ -5,8 +5,8 @@ import type { MigrationStep } from './step';
  * eleven times. The list is read a second time only if a row does that.
  */
 export const sharedPayloadsStep: MigrationStep = {
-  version: 73,
-  name: 'DeliveriesSharePayloads1770940800000',
+  version: 72,
+  name: 'DeliveriesSharePayloads1770854400000',
   up: (schema) => [
     `CREATE OR REPLACE FUNCTION ${schema}.record_many(token text, new_events text, new_deliveries text)
 RETURNS text LANGUAGE plpgsql AS $$

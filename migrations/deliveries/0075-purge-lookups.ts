@@ -1,11 +1,11 @@
-import { hasPrefix, noValuePrefix, prefixesSql, settings } from './0074-purge-keys';
+import { hasPrefix, noValuePrefix, prefixesSql, settings } from './0073-purge-keys';
 import { caller } from './callers.sql';
 import type { MigrationStep } from './step';
 
 /** Replaces `was_purged`. If the statistics called the table empty, its `max` read the whole index of times. */
 export const purgeLookupsStep: MigrationStep = {
-  version: 76,
-  name: 'DeliveriesFindLaterPurges1771200000000',
+  version: 75,
+  name: 'DeliveriesFindLaterPurges1771113600000',
   up: (schema) => [
     `CREATE OR REPLACE FUNCTION ${schema}.was_purged(of_channel text, person jsonb, since timestamptz) RETURNS boolean STRICT
 LANGUAGE plpgsql SECURITY DEFINER ${settings} SET enable_sort = off AS $$
