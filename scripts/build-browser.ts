@@ -1,4 +1,10 @@
 // `npm run build:browser`: stores the scripts of browser/ as strings in the libraries that serve them.
+//
+// This command removes the types, and stores each page's script as a string in its library. A file beside the code
+// would be missing in a bundled application, and `Function.prototype.toString` would return what a minifier or a
+// coverage tool has made of the function.
+//
+// The files in `browser` can't import anything.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformSync } from '@swc/core';

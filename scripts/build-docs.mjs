@@ -13,7 +13,7 @@ rmSync(site, { recursive: true, force: true });
 mkdirSync(join(site, 'public'), { recursive: true });
 
 /** The manual links to these pages for a proof and further figures. They are searchable, but not in the sidebar. */
-const detailPages = ['libs/queue/src/channels/order/README.md', 'test/bench/results.md'];
+const detailPages = ['test/bench/benchmarks.md', 'test/bench/results.md'];
 
 /** Pages outside `docs/` that are part of the site. */
 const others = {

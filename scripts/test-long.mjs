@@ -1,4 +1,4 @@
-// Runs groups of long tests, and prints the time of each. test/recipes.md says which change needs which group.
+// Runs groups of long tests, and prints the time of each. test/README.md says which change needs which group.
 //
 //   npm run test:long -- workers cost   these groups, one after the other
 //   npm run test:long -- all            every group, which takes hours

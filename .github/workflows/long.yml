@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # test/recipes.md describes the groups.
+        # test/README.md describes the groups.
         group:
           - release
           - recording

@@ -22,7 +22,7 @@ afterAll(async () => {
   receiver.close();
 });
 
-it('operators manage endpoints over HTTP, invalid requests get a clear message, and other users are rejected [HOOK-72]', async () => {
+it('operators manage endpoints over HTTP, invalid requests get a clear message, and other users are rejected', async () => {
   const token = 'operator';
   const eventTypes = ['account.created'];
   const valid = { url: receiver.url, eventTypes };
@@ -76,7 +76,7 @@ it('operators manage endpoints over HTTP, invalid requests get a clear message, 
   expect(await service.must('POST', '/admin/webhooks/reseal', none)).toEqual([]);
 });
 
-it('the inbox handles a signed message once [HOOK-72]', async () => {
+it('the inbox handles a signed message once', async () => {
   const { path, secret } = await service.must<{ path: string; secret: string }>('GET', '/admin/webhooks/inbox', {
     token: 'operator',
   });

@@ -98,7 +98,7 @@ const expectedAt = (clientId: string, jti: string, now: number): Expected => ({
   now,
 });
 
-test('the response of the relying party decides the outcome, and private addresses are never contacted [LOGOUT-9]', async () => {
+test('the response of the relying party decides the outcome, and private addresses are never contacted', async () => {
   const redirects = [301, 302, 303, 307, 308];
   const answers: Record<string, LogoutAnswer> = {
     ok: { status: 200 },
@@ -137,7 +137,7 @@ test('the response of the relying party decides the outcome, and private address
   expect(party.arrivals.filter(({ path }) => path === '/logout/ok')).toHaveLength(1);
 });
 
-test('the token has exactly the claims that a strict relying party requires [BL-083, LOGOUT-7]', async () => {
+test('the token has exactly the claims that a strict relying party requires', async () => {
   party.behave(() => undefined);
   await endSession(client('strict'));
   const { id } = await rowOf('strict', ({ status }) => status === 'succeeded');
@@ -152,7 +152,7 @@ test('the token has exactly the claims that a strict relying party requires [BL-
   expect(complaints(arrival!.token, expectedAt('strict', id, arrival!.arrivedAt))).toEqual([]);
 });
 
-test('each attempt signs a new token with the current key and the same jti, and no token is stored [BL-087, SEND-3, LOGOUT-6, LOGOUT-10]', async () => {
+test('each attempt signs a new token with the current key and the same jti, and no token is stored', async () => {
   const realNow = Date.now;
   let shift = 0;
   jest.spyOn(Date, 'now').mockImplementation(() => realNow() + shift);
@@ -233,7 +233,7 @@ test('a 503 with a long Retry-After does not cost the client its other tokens', 
   expect(ended).toEqual(Array.from({ length: 20 }, () => 'succeeded'));
 });
 
-test('a delivery copies the registration of its client, uses a lane per client, and names no address [LOGOUT-5]', async () => {
+test('a delivery copies the registration of its client, uses a lane per client, and names no address', async () => {
   await endSession(client('copy', { alg: 'EdDSA', claims: { sid: session.sid } }));
   const [row] = await database.query(
     `SELECT destination, recipient, payload, lane, ordering_key FROM deliveries.deliveries WHERE recipient->>'clientId' = 'copy'`,
@@ -328,7 +328,7 @@ describe('the token', () => {
   const expected = (of: Issuer): Expected => ({ ...expectedAt('rp', 'delivery-1', now), jwks: of.jwks });
 
   test.each(signingAlgorithms)(
-    'signed with %s is accepted by jose and by an independent check with node:crypto [LOGOUT-7]',
+    'signed with %s is accepted by jose and by an independent check with node:crypto',
     async (alg) => {
       const its = new Issuer([alg]);
       const token = await signLogoutToken(logoutClaims(occasion), its.signingKeys()[0]!);
@@ -355,7 +355,7 @@ describe('the token', () => {
     ['no iat', { iat: undefined }, {}, ['claims', 'iat', 'exp']],
     ['another audience', { aud: 'other' }, {}, ['aud']],
     ['another issuer', { iss: 'https://other.example' }, {}, ['iss']],
-  ])('a token with %s is refused by both [LOGOUT-8]', async (_, claims, header, wrong) => {
+  ])('a token with %s is refused by both', async (_, claims, header, wrong) => {
     const { kid, alg, privateKey } = keys.signingKeys()[0]!;
     const token = await new SignJWT({ ...logoutClaims(occasion), ...claims })
       .setProtectedHeader({ alg, kid, typ: 'logout+jwt', ...header })

@@ -30,7 +30,7 @@ interface Listed {
   readonly deliveries: readonly { readonly id: string; readonly destination: string }[];
 }
 
-it('supports all operations, prints one JSON document, records the actor, and starts no worker [OPS-1]', async () => {
+it('supports all operations, prints one JSON document, records the actor, and starts no worker', async () => {
   await insertDeliveries(database, { count: 5, status: 'failed', error: "'410'" });
   await insertDeliveries(database, { count: 3, status: 'failed', error: "'503'" });
   await insertDeliveries(database, { count: 2, age: "interval '8 days'" });
@@ -140,7 +140,7 @@ it('works without an application, except for commands that need its channels', a
   expect(help.stdout).not.toContain('clean-up');
 });
 
-describe('a command exits [BL-045]', () => {
+describe('a command exits', () => {
   it('within 10 s if the port is closed, the server is silent, the login fails, or the connection breaks or freezes', async () => {
     const silent = createServer().listen(0, '127.0.0.1');
     await once(silent, 'listening');

@@ -7,7 +7,7 @@ const { database } = useApp({ database: 'shared' });
 
 const id = '01a00000-0000-7000-8000-000000000000';
 
-it('every command exits if the port is closed or the login fails [BL-045]', async () => {
+it('every command exits if the port is closed or the login fails', async () => {
   const everyCommand = [
     ['list'],
     ['show', id],

@@ -49,7 +49,7 @@ describe('the comparison with the IANA registries', () => {
     return { status, output: stdout };
   }
 
-  it('finds no difference [HOOK-31]', () => {
+  it('finds no difference', () => {
     expect(compare(csv(ipv4Table), csv(ipv6Table))).toEqual({
       status: 0,
       output: 'The table has all 51 blocks of the registries, with the same reachability.\n',

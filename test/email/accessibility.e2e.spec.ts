@@ -26,45 +26,40 @@ describeInBrowser('how emails look', () => {
 
   afterAll(() => browser?.close());
 
-  it.each(samples)(
-    'of $templates fit all screens and colour schemes [MAIL-28]',
-    async ({ templates, kinds, emails }) => {
-      const composer = new Composer(loadTemplates(templates, kinds, from.name), from);
-      const messages = Object.entries(emails).map(
-        ([name, each]) => [name, composer.compose(each, { id: 'x' })] as const,
-      );
-      const findings: string[] = [];
-      for (const width of widths) {
-        for (const scheme of schemes) {
-          // CI has each width and each scheme once.
-          if (!isLongRun && (width === 600) !== (scheme === 'light')) continue;
-          const context = await browser.context({ viewport: { width, height: 740 }, colorScheme: scheme });
-          await context.route('**', (route) => {
-            findings.push(`${route.request().url()} is loaded`);
-            return route.abort();
-          });
-          const page = await browser.page(context);
-          for (const [name, { html, text, subject }] of messages) {
-            writeFileSync(join(folder, `${name}.txt`), `Subject: ${subject}\n\n${text}`);
-            await page.setContent(html);
-            const place = `${name}, ${width}, ${scheme}`;
-            const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth');
-            if (overflow > 0) findings.push(`${place}: ${overflow} px wider than the screen`);
-            const ground = await page.evaluate<number>(lightness);
-            if (ground > 0.5 !== (scheme === 'light')) {
-              findings.push(`${place}: its ground has a lightness of ${ground}`);
-            }
-            findings.push(...(await seriousFindings(page)).map((finding) => `${place}: ${finding}`));
-            const path = join(folder, `${name}-${width}-${scheme}.png`);
-            if (isPictured) await page.screenshot({ path, fullPage: true });
+  it.each(samples)('of $templates fit all screens and colour schemes', async ({ templates, kinds, emails }) => {
+    const composer = new Composer(loadTemplates(templates, kinds, from.name), from);
+    const messages = Object.entries(emails).map(([name, each]) => [name, composer.compose(each, { id: 'x' })] as const);
+    const findings: string[] = [];
+    for (const width of widths) {
+      for (const scheme of schemes) {
+        // CI has each width and each scheme once.
+        if (!isLongRun && (width === 600) !== (scheme === 'light')) continue;
+        const context = await browser.context({ viewport: { width, height: 740 }, colorScheme: scheme });
+        await context.route('**', (route) => {
+          findings.push(`${route.request().url()} is loaded`);
+          return route.abort();
+        });
+        const page = await browser.page(context);
+        for (const [name, { html, text, subject }] of messages) {
+          writeFileSync(join(folder, `${name}.txt`), `Subject: ${subject}\n\n${text}`);
+          await page.setContent(html);
+          const place = `${name}, ${width}, ${scheme}`;
+          const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth');
+          if (overflow > 0) findings.push(`${place}: ${overflow} px wider than the screen`);
+          const ground = await page.evaluate<number>(lightness);
+          if (ground > 0.5 !== (scheme === 'light')) {
+            findings.push(`${place}: its ground has a lightness of ${ground}`);
           }
-          await context.close();
+          findings.push(...(await seriousFindings(page)).map((finding) => `${place}: ${finding}`));
+          const path = join(folder, `${name}-${width}-${scheme}.png`);
+          if (isPictured) await page.screenshot({ path, fullPage: true });
         }
+        await context.close();
       }
-      expect(findings).toEqual([]);
-      browser.requireContent();
-    },
-  );
+    }
+    expect(findings).toEqual([]);
+    browser.requireContent();
+  });
 });
 
 /** Lightness of the card's background, from 0 (black) to 1. */

@@ -24,7 +24,7 @@ const pdf = createHash('shake256', { outputLength: 200_001 }).update('invoice').
 describe('with the default options', () => {
   const withMessage = mail.shareApp();
 
-  it('attachments arrive byte for byte, with Reply-To, copies, sender and headers; a second attempt differs only in Date [MAIL-8]', async () => {
+  it('attachments arrive byte for byte, with Reply-To, copies, sender and headers; a second attempt differs only in Date', async () => {
     let answers = 0;
     const copies: string[][] = [];
 
@@ -76,7 +76,7 @@ describe('with the default options', () => {
     ]);
   });
 
-  it('sends an email of a kind without its malformed replyTo and copies [MAIL-27]', async () => {
+  it('sends an email of a kind without its malformed replyTo and copies', async () => {
     const extras = { replyTo: `bob@example.com\r\nBcc: eve`, bcc: [bob, 'Eve eve@example.com'] } as EmailExtras;
     const { send, relay } = withMessage((to) => receiptTo(to, extras));
     await send(ada);
@@ -86,7 +86,7 @@ describe('with the default options', () => {
     expect(mail.log().join()).toContain('The email is sent without that address, and without 1 more.');
   });
 
-  it('text with line breaks in names, headers and attachments adds no header [MAIL-27]', async () => {
+  it('text with line breaks in names, headers and attachments adds no header', async () => {
     const evil = 'x\r\nBcc: eve@example.com';
     const person = { name: evil, address: bob };
     const attachments = [{ name: evil, type: `a/b${evil}`, content: 'a' }];
@@ -99,7 +99,7 @@ describe('with the default options', () => {
   });
 });
 
-it('refuses text that would add a header or a recipient, and invalid attachments [MAIL-27]', async () => {
+it('refuses text that would add a header or a recipient, and invalid attachments', async () => {
   const evil = 'x\r\nBcc: eve@example.com';
   const file = { name: 'a.pdf', content: 'a' };
   const wrong: [object, string][] = [

@@ -61,10 +61,10 @@ const becomeDue = (): Promise<unknown> =>
 
 const noRetries = { retry: { first: '1h', max: '1h' } } as const;
 
-describe('each recipient has its own delivery and outcome [BL-070]', () => {
+describe('each recipient has its own delivery and outcome', () => {
   const [ada, bob, cleo] = ['ada@example.com', 'bob@example.com', 'cleo@example.com'];
 
-  it('an accepted recipient gets one copy, and only the others are retried or fail [BL-070, MAIL-25]', async () => {
+  it('an accepted recipient gets one copy, and only the others are retried or fail', async () => {
     let toBob: number | undefined = 450;
     const rules: RelayRules = { onRecipient: (to) => (to === bob ? toBob : undefined) };
     const relay = await relayWith(rules);
@@ -93,7 +93,7 @@ describe('each recipient has its own delivery and outcome [BL-070]', () => {
     expect([ada, bob, cleo].map((to) => relay.received(to).length)).toEqual([1, 0, 1]);
   });
 
-  it('refuses several recipients in one delivery, and records nothing [BL-070, MAIL-25]', async () => {
+  it('refuses several recipients in one delivery, and records nothing', async () => {
     const app = await start(undefined);
     for (const many of [
       `${ada},${bob}`,
@@ -111,7 +111,7 @@ describe('each recipient has its own delivery and outcome [BL-070]', () => {
 /** Without the `Date` header, which differs between messages. */
 const undated = (message: string | undefined): string | undefined => message?.replace(/^Date: .*\r\n/m, '');
 
-it('sends the same message on every attempt, with the Message-ID of the delivery and the date of the attempt [SEND-3, MAIL-8]', async () => {
+it('sends the same message on every attempt, with the Message-ID of the delivery and the date of the attempt', async () => {
   const relay = await relayWith();
   const app = await start(relay.port, noRetries);
   await record(app, 'ada@example.com');
@@ -186,7 +186,7 @@ it('uses the domain of the sender in EHLO, or the option ehloName', async () => 
 });
 
 describe('stored and logged replies', () => {
-  it('contain only the status code of the relay, not its text [MAIL-19]', async () => {
+  it('contain only the status code of the relay, not its text', async () => {
     const relay = await rawRelay({ RCPT: 550 });
     const app = await start(relay.port, { ...noRetries, logAttempts: 'all' });
     const lines = captureLog();
@@ -213,7 +213,7 @@ describe('stored and logged replies', () => {
 });
 
 describe('without a relay', () => {
-  it('deliveries are cancelled, the log and the health check report it, and they can be retried once a relay is set [MAIL-24]', async () => {
+  it('deliveries are cancelled, the log and the health check report it, and they can be retried once a relay is set', async () => {
     const warned = jest.spyOn(Logger.prototype, 'warn').mockImplementation();
     const app = await start(undefined);
     await record(app, 'ada@example.com', 'bob@example.com');
@@ -284,7 +284,7 @@ describe('a rejected login', () => {
       'SELECT channel, reason, since, until FROM deliveries.delivery_pauses ORDER BY channel, reason',
     );
 
-  it('pauses both channels in all replicas, uses up no attempts, and ends when a login succeeds [MAIL-22]', async () => {
+  it('pauses both channels in all replicas, uses up no attempts, and ends when a login succeeds', async () => {
     let code: number | undefined = 535;
     const relay = await relayWith({ onLogin: () => code });
     const [app, other] = await Promise.all([start(relay.port, noRetries), start(relay.port, noRetries)]);

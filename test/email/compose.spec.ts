@@ -62,7 +62,7 @@ describe('a message', () => {
     expect(compose({ coupon: 'SAVE-10' })).toEqual({ ...rest, html });
   });
 
-  it('escapes values in HTML, but not in text [MAIL-27]', () => {
+  it('escapes values in HTML, but not in text', () => {
     const evil = `<script>alert("1")</script> & 'more' {{customer}} =`;
     const { html, text, subject } = compose({
       customer: evil,
@@ -122,7 +122,7 @@ describe('a message', () => {
     }
   });
 
-  it('has the headers for one-click unsubscribe (RFC 8058), with one HTTPS URI [NEWS-9]', () => {
+  it('has the headers for one-click unsubscribe (RFC 8058), with one HTTPS URI', () => {
     expect(compose({}, { unsubscribe: 'https://shop.example/u/abc' }).headers).toEqual({
       'Auto-Submitted': 'auto-generated',
       'List-Unsubscribe': '<https://shop.example/u/abc>',
@@ -162,7 +162,7 @@ describe('content that doesn’t match its kind', () => {
     ['an unknown inherited field', JSON.parse('{"__proto__": 1}') as object, 'content.__proto__ is not a field'],
   ];
 
-  it.each(wrong)('%s is refused, with its name but not its value [MAIL-27]', (_what, changes, message) => {
+  it.each(wrong)('%s is refused, with its name but not its value', (_what, changes, message) => {
     const given = Object.defineProperties({ ...content }, Object.getOwnPropertyDescriptors(changes)) as never;
     const made = (): unknown => composer.compose(email(receipt, ada, given), delivery);
     expect(made).toThrow(InvalidEmailError);
@@ -170,7 +170,7 @@ describe('content that doesn’t match its kind', () => {
     expect(made).not.toThrow('eve@');
   });
 
-  it('makes one line of a subject, even from a custom template engine [MAIL-27]', () => {
+  it('makes one line of a subject, even from a custom template engine', () => {
     for (const end of ['\r\n', '\n', '\r', '\u2028', '\u2029', '\v', '\f', '\t', '\0\u0085']) {
       const customer = `Ada${end}Bcc: eve@example.com`;
       expect(compose({ customer }).subject).toBe('Your order, Ada Bcc: eve@example.com');
@@ -238,7 +238,7 @@ describe('an address', () => {
   });
 });
 
-it('has the type of its kind at compile time [MAIL-1]', () => {
+it('has the type of its kind at compile time', () => {
   const made = [
     email(receipt, ada, content),
     // @ts-expect-error -- an unknown field

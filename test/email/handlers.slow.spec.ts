@@ -88,7 +88,7 @@ it('sends the guide’s email with the mailer’s helpers, partials and inlined 
   expect(await mail.everythingKept()).not.toContain('ada@');
 });
 
-it('delivers generated emails as plain nodemailer does, and no input adds a header [MAIL-27]', async () => {
+it('delivers generated emails as plain nodemailer does, and no input adds a header', async () => {
   const all = fc
     .sample(letters, { seed: 54, numRuns: isLongRun ? 40 : 20 })
     .map((each) => ({ replyTo: '', ...asSendMail(each) }));

@@ -66,7 +66,7 @@ describe('options', () => {
 describe('with a relay', () => {
   const mail = useMail();
 
-  it('sends text with tabs and line breaks, a link with spaces and a sender without a name [MAIL-27]', async () => {
+  it('sends text with tabs and line breaks, a link with spaces and a sender without a name', async () => {
     const relay = mail.keep(await startRelay());
     const content = {
       customer: 'Ada\tL.\r\nBcc: eve@example.com',
@@ -86,7 +86,7 @@ describe('with a relay', () => {
     });
   });
 
-  it('delivers generated emails as plain nodemailer does, and no input adds a header [MAIL-27]', async () => {
+  it('delivers generated emails as plain nodemailer does, and no input adds a header', async () => {
     const all = fc.sample(letters, { seed: 53, numRuns: isLongRun ? 100 : 30 });
     const own = emailKind(
       'own',

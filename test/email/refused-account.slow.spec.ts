@@ -78,7 +78,7 @@ describe('with a relay', () => {
       ],
     ),
   ])(
-    'a refusal of the account at %s with %j pauses; all wait, and arrive afterwards [MAIL-23]',
+    'a refusal of the account at %s with %j pauses; all wait, and arrive afterwards',
     async (step, refusal, reason) => {
       const relay = mail.keep(await startRawRelay({ [step]: refusal }));
       const { app, send } = await mail.start(relay.port, { logAttempts: 'all' });
@@ -110,7 +110,7 @@ describe('with a relay', () => {
     expect(mail.log().join()).not.toContain('accepts the login again');
   });
 
-  it('unknown recipients among good ones fail alone [MAIL-19]', async () => {
+  it('unknown recipients among good ones fail alone', async () => {
     const relay = mail.keep(await startRelay({ onRecipient: (to) => (to.startsWith('gone') ? 550 : undefined) }));
     await (await mail.start(relay.port)).send(...readers(10).map((to) => `gone-${to}`), ...readers(10));
     expect(statuses(await mail.ended())).toEqual({ failed: 10, succeeded: 10 });

@@ -72,7 +72,7 @@ const codes = [421, 450, 451, 452, 530, 534, 535, 550, 552, 554];
 describe('replies of the relay', () => {
   const speaking = steps.filter((step) => step !== 'STARTTLS');
 
-  it.each(codes)('%i at each step: the outcome has its code, but not its text [MAIL-19]', async (code) => {
+  it.each(codes)('%i at each step: the outcome has its code, but not its text', async (code) => {
     const outcomes = await Promise.all(
       speaking.map(async (step) => {
         const relay = await raw({ [step]: code });
@@ -112,7 +112,7 @@ describe('replies of the relay', () => {
     expect(result).toEqual({ outcome: { type: 'retry', kind: response.slice(0, 3) }, refused });
   });
 
-  it('250 at each step: a successful send delivers one copy, any other none [MAIL-19]', async () => {
+  it('250 at each step: a successful send delivers one copy, any other none', async () => {
     const outcomes = await Promise.all(
       speaking.map(async (step) => {
         const relay = await raw({ [step]: 250 });
@@ -162,7 +162,7 @@ describe('replies of the relay', () => {
 describe('errors without a reply', () => {
   const speaking = steps.filter((step) => step !== 'STARTTLS');
 
-  it('silence at any step after the greeting times out, and the connection is closed [MAIL-20]', async () => {
+  it('silence at any step after the greeting times out, and the connection is closed', async () => {
     const relays = await Promise.all(speaking.slice(1).map((step) => raw({ [step]: 'silence' })));
     const results = await Promise.all(
       relays.map(({ port }) => clientOf(port, { login: true, timeout: 100 }).send(message)),
@@ -172,7 +172,7 @@ describe('errors without a reply', () => {
   });
 
   it.each(['reset', 'close'] as const)(
-    'a connection that ends with a %s at any step causes a retry [MAIL-20]',
+    'a connection that ends with a %s at any step causes a retry',
     async (behaviour) => {
       const results = await Promise.all(
         speaking.map(async (step): Promise<[Step, unknown, number]> => {
@@ -187,7 +187,7 @@ describe('errors without a reply', () => {
     },
   );
 
-  it('each attempt sends the message only once, even if the relay disconnects after the final dot [MAIL-9]', async () => {
+  it('each attempt sends the message only once, even if the relay disconnects after the final dot', async () => {
     const relay = await raw({ dot: 'close' });
     const client = clientOf(relay.port);
     await client.send(message);
@@ -267,7 +267,7 @@ describe('TLS', () => {
     }
   });
 
-  it('sends nothing unencrypted if the relay doesn’t offer STARTTLS, and retries later [MAIL-20]', async () => {
+  it('sends nothing unencrypted if the relay doesn’t offer STARTTLS, and retries later', async () => {
     const relay = await raw();
     const { outcome } = await clientOf(relay.port, trusting()).send(message);
     expect(outcome).toEqual({ type: 'retry', kind: 'starttls:502' });
@@ -275,7 +275,7 @@ describe('TLS', () => {
   });
 
   it.each([...codes, 454, 501])(
-    'retries if STARTTLS is refused with %i, because that doesn’t concern the message [MAIL-20]',
+    'retries if STARTTLS is refused with %i, because that doesn’t concern the message',
     async (code) => {
       const relay = await raw({ STARTTLS: code });
       const { outcome } = await clientOf(relay.port, trusting()).send(message);
@@ -288,7 +288,7 @@ describe('TLS', () => {
     ['for another name', 'ERR_TLS_CERT_ALTNAME_INVALID', { hosts: ['other.example'] }],
     ['that has expired', 'CERT_HAS_EXPIRED', { notAfter: new Date(Date.now() - 1_000) }],
   ])(
-    'a certificate %s causes a retry with %s, even with NODE_TLS_REJECT_UNAUTHORIZED=0 [MAIL-20]',
+    'a certificate %s causes a retry with %s, even with NODE_TLS_REJECT_UNAUTHORIZED=0',
     async (_what, kind, options) => {
       const { hosts = ['localhost'], ...dates } = options as { hosts?: string[]; notAfter?: Date };
       const certificate = await issue(hosts, dates);
@@ -316,7 +316,7 @@ describe('TLS', () => {
 });
 
 describe('a login', () => {
-  it('verifying it tells a rejected login from other errors [MAIL-22]', async () => {
+  it('verifying it tells a rejected login from other errors', async () => {
     let code: number | undefined = 535;
     const relay = await real({ onLogin: () => code });
     const client = clientOf(relay.port, { login: true });

@@ -20,7 +20,7 @@ const problems = [
 ];
 
 describe('templates that do not match their kinds', () => {
-  it('fail the build, with file and line [MAIL-26]', async () => {
+  it('fail the build, with file and line', async () => {
     const child = spawnTs('scripts/check-templates.ts', {
       args: [broken, `${broken}/kinds.ts`],
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -28,13 +28,13 @@ describe('templates that do not match their kinds', () => {
     expect(await endOf(child)).toMatchObject({ code: 1, stdout: '', stderr: `${problems.join('\n')}\n` });
   });
 
-  it('fail at startup, with the same messages [MAIL-26]', () => {
+  it('fail at startup, with the same messages', () => {
     const start = (): unknown => loadTemplates(broken, messageKinds, 'Example');
     expect(start).toThrow(EmailTemplateError);
     expect(start).toThrow(problems.join('\n'));
   });
 
-  it('are also found for announcements [MAIL-26]', () => {
+  it('are also found for announcements', () => {
     const [folder, half] = ['test/email/fixtures/broken-announcement', 'test/email/fixtures/half-announcement'];
     expect(checkTemplateFolder(folder, [announcement])).toEqual([
       `${folder}/announcement.html.hbs:2: a value is not escaped: write {{…}} instead of {{{…}}} or {{&…}}`,

@@ -111,7 +111,7 @@ describe('languages', () => {
     expect(compose(folderWith(halves('hello', 'Hi')), null, language).html).toContain('dir="rtl"');
   });
 
-  it('translations are checked like the other templates [MAIL-26]', () => {
+  it('translations are checked like the other templates', () => {
     const folder = folderWith({
       ...translated,
       'hello.fr.html.hbs': '{{nom}}',

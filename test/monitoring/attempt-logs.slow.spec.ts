@@ -102,7 +102,7 @@ it('tells the duration of a failed attempt from the delay of its retry', async (
   expect(String(entry)).toMatch(/attempt 1: to be retried \(503\) in 1 h 30 min\. The attempt took [\d.]+ ms\.$/);
 });
 
-it('logs outcomes that came too late, and deliveries that were not sent [SEND-8]', async () => {
+it('logs outcomes that came too late, and deliveries that were not sent', async () => {
   await start();
   const lines = attemptLines();
   const { passed, open } = gate();

@@ -47,7 +47,7 @@ const oldest = 'deliveries_oldest_pending_age_seconds{channel="mail"}';
 const attempts = (outcome: string, channel = 'mail'): string =>
   `deliveries_attempts_total{channel="${channel}",outcome="${outcome}"}`;
 
-it('counts each attempt once by outcome, starting at zero [OPS-5]', async () => {
+it('counts each attempt once by outcome, starting at zero', async () => {
   await start();
   const before = await samplesOf(registry);
   for (const outcome of ['succeeded', 'retried', 'failed', 'lease_lost']) {
@@ -113,7 +113,7 @@ it('measures the duration and the delay of sends in cumulative buckets', async (
   expect(samples['deliveries_time_to_send_seconds_sum{channel="mail"}']).toBeGreaterThan(20);
 });
 
-it('counts pending deliveries in the whole queue, and the age of the oldest [OPS-6]', async () => {
+it('counts pending deliveries in the whole queue, and the age of the oldest', async () => {
   const began = Date.now();
   const expectAge = (samples: Awaited<ReturnType<typeof counted>>, seconds: number): void => {
     expect(samples[oldest]).toBeGreaterThanOrEqual(seconds - 1);
@@ -162,7 +162,7 @@ const gaugesOfPost = ['deliveries_pending{channel="post"}', 'deliveries_oldest_p
 const age = 'deliveries_oldest_transaction_age_seconds';
 const gauges = (samples: Samples): string[] => Object.keys(samples).filter((name) => /_pending|transaction/.test(name));
 
-it('omits the gauges of a channel while they can’t be counted [OPS-7]', async () => {
+it('omits the gauges of a channel while they can’t be counted', async () => {
   await start({ workers: 0 });
   await enqueue(app, mail, [{}, {}]);
   expect(await counted()).toMatchObject({ [pending]: 2, 'deliveries_pending{channel="post"}': 0 });
@@ -297,7 +297,7 @@ it('shows the results and the time of clean-up', async () => {
   expect(after['deliveries_clean_up_timestamp_seconds']).toBeLessThanOrEqual(Math.ceil(Date.now() / 1_000));
 });
 
-it('counts with index-only scans [OPS-6]', async () => {
+it('counts with index-only scans', async () => {
   await start({ workers: 0 });
   await fillPending(database, 20_000);
   const plan = await planOfCount(app, 'mail');

@@ -1,4 +1,4 @@
-// The application of BL-091 without optional packages: starts, sends one delivery, and then enables the metrics, which must fail.
+// An application without optional packages: starts, sends one delivery, and then enables the metrics, which must fail.
 import 'reflect-metadata';
 import './without-prom-client';
 import { DeliveriesHealthIndicator } from 'nest-deliveries';

@@ -11,7 +11,8 @@ import { createTestDatabase, type TestDatabase } from '../support/test-database'
 import { runTs } from '../support/ts-child';
 import { startSlowingClock } from '../support/waits';
 
-// BL-091: an application doesn't start because its metrics are already registered, by another application or an earlier start.
+// This must not happen: an application doesn't start because its metrics are already registered, by another application
+// or an earlier start.
 
 let database: TestDatabase;
 let other: TestDatabase;
@@ -53,7 +54,7 @@ const ours = (registry: Registry): string[] =>
   registry.getMetricsAsArray().flatMap(({ name }) => (name.includes('deliveries_') ? name : []));
 const timers = (): number => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
 
-it('can start and stop five times on the default registry, and removes its metrics each time [BL-091]', async () => {
+it('can start and stop five times on the default registry, and removes its metrics each time', async () => {
   const before = timers();
   for (let round = 1; round <= 5; round += 1) {
     const app = await start(undefined);
@@ -72,7 +73,7 @@ it('can start and stop five times on the default registry, and removes its metri
   expect(clock.now()).toBeLessThan(3_000);
 });
 
-it('sums the counts of two applications that share the default registry, until both have stopped [BL-091]', async () => {
+it('sums the counts of two applications that share the default registry, until both have stopped', async () => {
   const first = await start(undefined);
   const second = await start(undefined, other);
   await send(first, 2);
@@ -84,7 +85,7 @@ it('sums the counts of two applications that share the default registry, until b
   expect(ours(register)).toEqual([]);
 });
 
-it('keeps the metrics of two applications with separate registries apart [BL-091]', async () => {
+it('keeps the metrics of two applications with separate registries apart', async () => {
   const [one, two] = [new Registry(), new Registry()];
   const first = await start({ registry: one });
   const second = await start({ registry: two, prefix: 'shop_' }, other);
@@ -105,7 +106,7 @@ it('keeps the metrics of two applications with separate registries apart [BL-091
   expect(ours(two)).not.toEqual([]);
 });
 
-it('counts once if two feature modules import the same module [BL-091]', async () => {
+it('counts once if two feature modules import the same module', async () => {
   const registry = new Registry();
   const deliveries = DeliveriesModule.forRoot({ ...testPace, metrics: { registry } });
   const feature = (): unknown => {
@@ -123,7 +124,7 @@ it('counts once if two feature modules import the same module [BL-091]', async (
   expect(ours(registry)).toEqual([]);
 });
 
-it('does not change other metrics in the registry, while running or after stopping [BL-091]', async () => {
+it('does not change other metrics in the registry, while running or after stopping', async () => {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry, prefix: 'shop_' });
   const hosts = registry.getMetricsAsArray().length;
@@ -136,7 +137,7 @@ it('does not change other metrics in the registry, while running or after stoppi
   expect(registry.getMetricsAsArray()).toHaveLength(hosts);
 });
 
-it('fails at startup if another metric has the same name, says how to fix it, and keeps that metric [BL-091]', async () => {
+it('fails at startup if another metric has the same name, says how to fix it, and keeps that metric', async () => {
   const registry = new Registry();
   const theirs = new Gauge({ name: 'deliveries_in_flight', help: 'parcels on vans', registers: [registry] });
   await expect(start({ registry })).rejects.toThrow(
@@ -151,7 +152,7 @@ it('fails at startup if another metric has the same name, says how to fix it, an
   expect(registry.getMetricsAsArray()).toEqual([theirs]);
 });
 
-it('with `metrics: false`, registers no metrics and doesn’t count in the background [BL-091]', async () => {
+it('with `metrics: false`, registers no metrics and doesn’t count in the background', async () => {
   const app = await start(false);
   await send(app, 1);
   expect(ours(register)).toEqual([]);
@@ -160,7 +161,7 @@ it('with `metrics: false`, registers no metrics and doesn’t count in the backg
   expect(intervals).not.toEqual([]);
 });
 
-it('works without prom-client, and says how to install it if metrics are requested [BL-091]', async () => {
+it('works without prom-client, and says how to install it if metrics are requested', async () => {
   const { code, stdout, stderr } = await runTs('test/monitoring/registries.child.ts', {
     args: [database.url],
   });

@@ -74,7 +74,7 @@ describe('embeddedIPv4', () => {
     ['64:ff9b:1::10.1.2.3', undefined],
     ['2606:4700::10.1.2.3', undefined],
     ['10.1.2.3', undefined],
-  ])('of %s is %s [HTTP-4]', (text, inner) => {
+  ])('of %s is %s', (text, inner) => {
     const address = readAddress(text);
     expect(address && embeddedIPv4(address)?.toString()).toBe(inner);
   });

@@ -36,7 +36,7 @@ describe('classifyAddress', () => {
     ['2606:4700:4700::1111%eth0', 'zone-id'],
     ['0177.0.0.1', 'not-an-address'],
     ['[::1]', 'not-an-address'],
-  ])('refuses %s as %s [HTTP-3, HTTP-4]', (address, reason) => {
+  ])('refuses %s as %s', (address, reason) => {
     expect(classifyAddress(address, registry)).toEqual({ allowed: false, reason });
   });
 

@@ -89,7 +89,7 @@ describe('host names', () => {
     });
   });
 
-  it('are resolved once per attempt, and used for SNI, certificate and Host header [HTTP-3]', async () => {
+  it('are resolved once per attempt, and used for SNI, certificate and Host header', async () => {
     const target = await receiver();
     const resolver = scriptedResolver({ [NAME]: [GOOD] });
     const http = client({ resolver });
@@ -101,7 +101,7 @@ describe('host names', () => {
     expect(target.accepted[0]?.socket).toMatchObject({ servername: NAME });
   });
 
-  it('are refused if one of their addresses is refused [HTTP-3]', async () => {
+  it('are refused if one of their addresses is refused', async () => {
     const target = await receiver();
     const canary = await receiver(BAD, target.port);
     for (const addresses of [
@@ -117,7 +117,7 @@ describe('host names', () => {
     expect(canary.accepted).toHaveLength(0);
   });
 
-  it('are connected to at the checked address, even if they later resolve to another [HTTP-5, HOOK-30]', async () => {
+  it('are connected to at the checked address, even if they later resolve to another', async () => {
     const target = await receiver();
     const canary = await receiver(BAD, target.port);
     const resolver = scriptedResolver({ [NAME]: async (question) => (question === 1 ? [GOOD] : [BAD]) });
@@ -129,7 +129,7 @@ describe('host names', () => {
     expect(canary.accepted).toHaveLength(0);
   });
 
-  it('may have 16 addresses but not 17 [HOOK-29]', async () => {
+  it('may have 16 addresses but not 17', async () => {
     const target = await receiver();
     const addresses = [GOOD, ...Array.from({ length: 15 }, (_, index) => `fd00:dead::${index + 1}`)];
     const resolver = scriptedResolver({ [NAME]: addresses });
@@ -191,7 +191,7 @@ describe('host names', () => {
     expect(await posted).toEqual({ type: 'timedOut', phase: 'connect' });
   });
 
-  it('can resolve to an IPv4-mapped address, which is treated as the IPv4 address [HTTP-4]', async () => {
+  it('can resolve to an IPv4-mapped address, which is treated as the IPv4 address', async () => {
     const target = await receiver();
     const resolver = scriptedResolver({ [NAME]: ['::ffff:127.0.0.1'] });
     const http = client({ resolver, allow: ['::ffff:127.0.0.1/128', GOOD] });
@@ -291,7 +291,7 @@ describe('host names', () => {
       expect(await resolver(NAME)).toEqual(['192.0.2.1', '2001:db8::1', '192.0.2.2', '192.0.2.3']);
     });
 
-    it('are not cached between attempts [HOOK-29]', async () => {
+    it('are not cached between attempts', async () => {
       let address = '192.0.2.1';
       const { resolver } = await resolverFor((_name, type) => (type === 'A' ? [address] : []));
       expect(await resolver(NAME)).toEqual(['192.0.2.1']);

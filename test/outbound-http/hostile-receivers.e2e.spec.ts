@@ -74,7 +74,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
       expect(await slowAttempt(() => undefined)).toEqual({ type: 'timedOut', phase: 'response' });
     });
 
-    it('accepts a TLS connection and never completes the handshake [HTTP-8]', async () => {
+    it('accepts a TLS connection and never completes the handshake', async () => {
       const target = await receiver(() => undefined);
       const results = await timeOut(({ port }) => postBriefly(`https://127.0.0.1:${port}/`), [target], CONNECT);
       expect(results).toEqual([{ type: 'timedOut', phase: 'connect' }]);
@@ -150,7 +150,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
       expect(result.type === 'responded' && result.body).toHaveLength(64 * 1024);
     });
 
-    it('1 GB, of which only 64 KiB are read and buffered [HTTP-9]', async () => {
+    it('1 GB, of which only 64 KiB are read and buffered', async () => {
       let offered: Promise<number> | undefined;
       const before = process.memoryUsage().rss;
       const result = await attempt(({ socket }) => {

@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { OutboundHttp, outcomeOf } from 'nest-deliveries/outbound-http';
 import { listenEverywhere } from '../support/servers/listen';
 
-describe('IP addresses in URLs are checked like resolved ones [BL-056]', () => {
+describe('IP addresses in URLs are checked like resolved ones', () => {
   let canary: Server;
   let port: number;
   let accepted = 0;
@@ -49,20 +49,17 @@ describe('IP addresses in URLs are checked like resolved ones [BL-056]', () => {
     '１２７.０.０.１',
   ];
 
-  it.each(hosts)(
-    'never connects to %s, and refuses it both as a destination and when sending [HTTP-6]',
-    async (host) => {
-      const http = new OutboundHttp({ resolver: async () => ['127.0.0.1'] });
-      for (const scheme of ['http', 'https']) {
-        const url = `${scheme}://${host}:${port}/`;
-        expect(http.checkDestination(url).allowed).toBe(false);
-        const result = await http.post(url, { body: '{}' });
-        expect(result.type).toBe('refused');
-        expect(outcomeOf(result)).toMatchObject({ type: 'failed', kind: expect.stringMatching(/^refused:/) });
-      }
-      expect([dialled, accepted]).toEqual([0, 0]);
-    },
-  );
+  it.each(hosts)('never connects to %s, and refuses it both as a destination and when sending', async (host) => {
+    const http = new OutboundHttp({ resolver: async () => ['127.0.0.1'] });
+    for (const scheme of ['http', 'https']) {
+      const url = `${scheme}://${host}:${port}/`;
+      expect(http.checkDestination(url).allowed).toBe(false);
+      const result = await http.post(url, { body: '{}' });
+      expect(result.type).toBe('refused');
+      expect(outcomeOf(result)).toMatchObject({ type: 'failed', kind: expect.stringMatching(/^refused:/) });
+    }
+    expect([dialled, accepted]).toEqual([0, 0]);
+  });
 
   it('allows public addresses', () => {
     const http = new OutboundHttp();

@@ -2,7 +2,7 @@ import { InvalidOptionsError } from '../../libs/outbound-http/src/errors';
 import { type OutboundHttpOptions, readOptions } from '../../libs/outbound-http/src/options';
 
 describe('readOptions', () => {
-  it('uses the defaults [HTTP-8]', () => {
+  it('uses the defaults', () => {
     expect(readOptions({ production: false })).toMatchObject({
       profile: 'registry',
       timeout: 10_000,

@@ -7,7 +7,7 @@ function responded(status: number, headers: Record<string, string | string[]> = 
 }
 
 describe('outcomeOf', () => {
-  it('maps every status [HTTP-10]', () => {
+  it('maps every status', () => {
     const decided = (type: string): number[] =>
       Array.from({ length: 800 }, (_, index) => 200 + index).filter((status) => {
         const outcome = outcomeOf(responded(status));
@@ -31,7 +31,7 @@ describe('outcomeOf', () => {
     expect(outcomeOf(responded(404, { 'retry-after': '120' }))).toEqual({ type: 'failed', kind: '404' });
   });
 
-  it('fails for refused destinations, and retries if there was no response [HTTP-10]', () => {
+  it('fails for refused destinations, and retries if there was no response', () => {
     expect(outcomeOf({ type: 'refused', reason: 'private' })).toEqual({ type: 'failed', kind: 'refused:private' });
     expect(outcomeOf({ type: 'timedOut', phase: 'connect' })).toEqual({ type: 'retry', kind: 'timeout:connect' });
     expect(outcomeOf({ type: 'unreachable', kind: 'ECONNRESET' })).toEqual({ type: 'retry', kind: 'ECONNRESET' });

@@ -39,7 +39,7 @@ describe('sends requests only to the destination', () => {
     canary.close();
   });
 
-  describe.each([301, 302, 303, 307, 308])('with a %i redirect [HTTP-2]', (status) => {
+  describe.each([301, 302, 303, 307, 308])('with a %i redirect', (status) => {
     it.each([
       ['to a loopback address', () => `http://127.0.0.1:${canaryPort}/`],
       ['to a loopback address, with credentials', () => `https://user:secret@127.0.0.1:${canaryPort}/`],
@@ -65,7 +65,7 @@ describe('sends requests only to the destination', () => {
     });
   });
 
-  it('with proxies in the environment [HTTP-7, HOOK-28]', async () => {
+  it('with proxies in the environment', async () => {
     let caught = 0;
     const trap = createServer((socket) => {
       caught++;

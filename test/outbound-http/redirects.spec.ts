@@ -6,7 +6,7 @@ import { startReceiver, type Receiver } from '../support/servers/raw-receiver';
 
 const NAME = 'receiver.example.test';
 
-describe('redirects are not followed [BL-058]', () => {
+describe('redirects are not followed', () => {
   let canary: Server;
   let canaryPort: number;
   let strays = 0;
@@ -42,7 +42,7 @@ describe('redirects are not followed [BL-058]', () => {
     'the canary without a scheme': () => `//127.0.0.1:${canaryPort}/`,
   };
 
-  it.each(Object.keys(locations))('a redirect to %s, with any of the five status codes [HTTP-2]', async (where) => {
+  it.each(Object.keys(locations))('a redirect to %s, with any of the five status codes', async (where) => {
     const location = locations[where]?.() ?? '';
     for (const status of statuses) {
       target.accepted.forEach((connection) => {

@@ -101,7 +101,7 @@ describe('refused destinations are never connected to', () => {
     canary.close();
   });
 
-  it.each(profiles)('with profile %s, by address or by name [HTTP-3, HOOK-31]', async (profile) => {
+  it.each(profiles)('with profile %s, by address or by name', async (profile) => {
     const allowedAnyway: string[] = [];
     for (const row of cases.filter((candidate) => !expected(candidate, profile))) {
       for (const url of urlsOf(row)) {

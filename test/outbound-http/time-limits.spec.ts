@@ -52,7 +52,7 @@ const expected: Record<string, OutboundOutcome> = {
 /** The client needn't wait for the time limit. */
 const endsEarly = ['never ends a chunked body, at full speed'];
 
-describe('the timeout includes the response body [BL-049]', () => {
+describe('the timeout includes the response body', () => {
   let http: OutboundHttp;
   const receivers: Receiver[] = [];
 
@@ -78,7 +78,7 @@ describe('the timeout includes the response body [BL-049]', () => {
   const post = ({ origin }: Receiver) => http.post(origin, { body: '{}' });
 
   it.each(Object.entries(hostile))(
-    'ends the attempt in time, with the documented outcome and a closed socket, if the receiver %s [HTTP-8]',
+    'ends the attempt in time, with the documented outcome and a closed socket, if the receiver %s',
     async (name, behaviour) => {
       const target = await receiver(behaviour);
       stopClock();

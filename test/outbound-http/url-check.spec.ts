@@ -36,7 +36,7 @@ describe('checking URLs', () => {
     ['https://example.com/#', 'fragment', 'an empty fragment'],
     ['http://127.0.0.1/', 'not-https', 'plain HTTP without test mode'],
     [`https://example.com/${'x'.repeat(2029)}`, 'too-long', '2,049 characters'],
-  ])('refuses %j as %s: %s [HTTP-1]', (url, reason) => {
+  ])('refuses %j as %s: %s', (url, reason) => {
     expect(checkDestination(url, { profile: 'registry' })).toEqual({ allowed: false, reason });
   });
 

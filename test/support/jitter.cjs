@@ -1,5 +1,5 @@
 // Holds back some of what clients send to PostgreSQL, as a busy machine would. It finds tests that depend on which of two statements is
-// first; see test/recipes.md. Child processes inherit it through NODE_OPTIONS.
+// first; see test/README.md. Child processes inherit it through NODE_OPTIONS.
 const { Socket } = require('node:net');
 const { setTimeout } = require('node:timers');
 

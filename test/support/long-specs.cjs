@@ -7,7 +7,7 @@ const hasLongCases = (file) => /from '[./]+support\/long-run'/.test(read(file));
 
 /**
  * The groups of long tests, with the beginnings of their paths below `test`. A file belongs to the longest beginning
- * that it has. `release` is part of `npm run release:check`, and test/recipes.md says when to run the others.
+ * that it has. `release` is part of `npm run release:check`, and test/README.md says when to run the others.
  */
 const pathsByGroup = {
   release: ['package/', 'docs/guide.', 'releases/same-program/', 'releases/large-upgrade.', 'application/demo/demo.'],

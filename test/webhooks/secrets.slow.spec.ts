@@ -85,7 +85,7 @@ it('the search finds secrets in any encoding', () => {
   }
 });
 
-it('no key, payload, event key, signature or URL appears in tables, logs, errors or inspected objects [HOOK-3, HOOK-18, HOOK-34]', async () => {
+it('no key, payload, event key, signature or URL appears in tables, logs, errors or inspected objects', async () => {
   const signingKey = new WebhookSigningKey('key-1', keyBytes.toString('base64url'));
   const storage = new WebhookStorageKey('storage-1', storageBytes);
   const keyring = new WebhookKeyring(storage);

@@ -1,3 +1,8 @@
+// The recipient keeps the session's own `sub`, so that a purge also finds the deliveries of clients with pairwise
+// subjects.
+//
+// `on400: 'replay'` reads the earlier attempts, but only after a 400. `jti` must stay the same on retries, so the
+// client can't distinguish a retry from a replay attack.
 import {
   type Attempt,
   type ChannelHandler,

@@ -1,3 +1,11 @@
+// Tokens are signed for each attempt, not stored. A stored token would have expired by the first retry, and its key
+// might no longer be published.
+//
+// `iat` uses the process's clock instead of the database's. The relying party compares it with its own clock anyway, so
+// another round trip per attempt would not make it more accurate.
+//
+// Tokens are signed with jose. `node:crypto` would require our own encoding of ECDSA signatures and headers. The tests
+// verify tokens with both.
 import { SignJWT } from 'jose';
 import type { SigningKey } from './signing-keys';
 

@@ -1,3 +1,5 @@
+// Signing keys are requested and checked for each attempt. If the keys change at runtime, no token is signed with a key
+// that clients can't verify. An attempt without a usable key is retried with `SigningKeyError`.
 import { createHash, createPrivateKey, type JsonWebKey, KeyObject, type webcrypto } from 'node:crypto';
 import { trimAndUnquote } from '../../options/src';
 import { SigningKeyError } from './errors';

@@ -1,3 +1,4 @@
+// No exported type comes from a client, so an application compiles with only one of them installed.
 import { keepNames } from '../../options/src';
 
 // Publishing

@@ -1,3 +1,6 @@
+// An attempt enters the limit on transactions before `around`, so that its time limit begins with its turn. If `around`
+// waits, the attempt may lend its place to others. Until a handler's first call of `run` shows whether `around` holds a
+// connection, its jobs lend only as many places as the pool has connections to spare.
 import {
   type Attempt,
   type Delivery,

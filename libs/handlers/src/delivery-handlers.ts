@@ -1,3 +1,8 @@
+// A handler is a declared lane of the queue, which gives it its settings. A process claims only the destinations of its
+// handlers, and expired deliveries.
+//
+// A handler with `concurrency: 0` is a lane without destinations. Claims treat it like another application's. With only
+// a cap of 0, its backlog would count as waiting, and halve the others' share.
 import { Injectable, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
 import { DeliveriesLogger } from '../../options/src';

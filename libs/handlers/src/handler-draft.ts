@@ -1,3 +1,13 @@
+// `latestOnly` and `tenant` need no column. One is a prefix of the ordering key, and the other is stored behind the
+// handler's name; see `handler-rows`. A handler with 10,000 tenants is then one range of an index, and takes one turn.
+//
+// `dedupeKey` uses the queue's dedupe keys, behind the handler's name. A repeat is no delivery. Its row in
+// `delivery_repeats` points to the first one, and has a hash of the repeat's recipient for purges. It also leaves a row
+// in `delivery_removals`, so that a replay doesn't take its event for a missed one.
+//
+// A level of `priority` is stored like a tenant, so the indexes sort by it and the claims need no other SQL.
+// `priorities` begins each scan at the first level, and gives all levels one share. An earlier due time would not do,
+// because ordering keys ignore it and retries lose it.
 import {
   dedupeDigests,
   type DeliveryDraft,

@@ -1,3 +1,5 @@
+// The worker waits for `perSecond`, not the channel. So the wait is outside the attempt's time limit, and the worker
+// claims only what starts soon.
 import type { HandlerRules } from '../../queue/src';
 import { BatchTenants } from './batch-tenants';
 import type { Handler } from './find-handlers';

@@ -1,3 +1,7 @@
+// All handlers share one channel, with a lane each. A channel per handler would add a poll per second for each. The
+// channel and its metric exist only if the application has a handler.
+//
+// Timeouts don't hold a handler's lane. One event that hangs would delay all others by the intervals between probes.
 import { DeliveriesLogger } from '../../options/src';
 import {
   type Attempt,

@@ -1,3 +1,4 @@
+// Transactions are limited separately from slots, because twenty at once would take the application's whole pool.
 import { type Delivery, slowFromMs, type StartLimit, waitsForLongerWork } from '../../queue/src';
 
 /**

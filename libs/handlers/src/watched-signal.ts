@@ -1,3 +1,6 @@
+// A handler gets its own signal, which notes whether the handler has learned of the abort. Only then does a plain
+// return count as unfinished. If every late return did, a slow handler would repeat for days. A listener that a library
+// never removes looks like the handler's own, and only that of `fetch` is recognized.
 import { getEventListeners } from 'node:events';
 
 /**

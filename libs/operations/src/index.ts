@@ -1,4 +1,9 @@
 // What the libraries above this one use. Applications import from `nest-deliveries`.
+//
+// This library imports no channel. It knows only the prefix of webhook outboxes, which it neither searches nor deletes,
+// and the errors in `error-cause`, the one table that reads a failure, also for webhooks and the portal. Channels
+// describe and find their messages through `forOperators`. `npx nest-deliveries` registers the hook of webhooks itself,
+// and reads `revivesCancelled` from a table that workers write at startup.
 import { keepNames } from '../../options/src';
 
 export { type AuditEvent, type AuditFilter, type AuditPage } from './reading/audit/audit';

@@ -1,6 +1,8 @@
 // This file decides why an optional package didn't load. Each `require` stays in the code that needs the package,
 // directly inside a `try`: bundlers accept a missing package only there, and a list of all packages here would put them
 // into bundles that never use them.
+//
+// Warnings about packages go through `process.emitWarning`, because some come before Nest has a logger.
 
 /**
  * Handles the failed `require` of a package that the module can do without. It warns if the package is installed, but

@@ -1,3 +1,5 @@
+// `production` and `requireProduction` are separate options. Internal receivers can be legitimate in production,
+// loopback receivers are not. `requireProduction` forbids both.
 import { X509Certificate } from 'node:crypto';
 import {
   byDefault,

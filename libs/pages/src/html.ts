@@ -1,3 +1,5 @@
+// Markup comes only from `html` and `raw`. The tag escapes every value except nested `Html`. Always quote attributes,
+// and never pass a user's text to `raw`.
 import { printable } from '../../options/src';
 
 /** Escaped HTML. Only `html` and `raw` create it. */

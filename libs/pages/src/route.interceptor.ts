@@ -1,3 +1,7 @@
+// The application's interceptors never get our answers, because a cache would give them to other callers, and an
+// envelope could drop a secret. They get a placeholder, which Nest's cache stores only inside an envelope. If a cache
+// returns it, our interceptor calls the route itself, so every route takes only the request. A page returns a `Reply`
+// instead of writing to the response.
 import { inspect } from 'node:util';
 import {
   type CallHandler,

@@ -1,3 +1,5 @@
+// If `nest add` can't make an edit, it says what to add. It edits only the entry file that `nest start` runs, because
+// other files that create an application may be scripts without handlers.
 import { addModule, configuresModule } from './add-module';
 import { addShutdownHooks } from './add-shutdown-hooks';
 import { editFile, findSource, type Manifest, readManifest, type Rule, type Tree } from './project';

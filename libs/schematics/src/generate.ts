@@ -1,3 +1,4 @@
+// The templates are ordinary TypeScript files, so the repository's compiler checks them.
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { editFile, loadNestSchematics, readManifest, type Rule } from './project';

@@ -1,3 +1,5 @@
+// A drain uses the production code. It claims, sends and settles deliveries with the same statements, deadlines and
+// decisions as a worker. It sends one delivery at a time, so that scripted responses are used in a known order.
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   type ChannelHandler,

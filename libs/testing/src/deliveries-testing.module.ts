@@ -1,3 +1,6 @@
+// The testing module is added to the application's modules and replaces none. Nest can only override a dynamic module
+// with the exact object that was imported, which applications rarely export. Instead, the testing module switches the
+// workers to manual mode before they start.
 import { type DynamicModule, Inject, Injectable, Module, type OnModuleInit, type Provider } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import { deliveriesToken, DeliveryOperations, DeliveryRecorder, DeliveryWorkers } from '../../deliveries/src';

@@ -1,3 +1,5 @@
+// The clock changes rows, not timers, because PostgreSQL's clock decides when a delivery is due. Fake timers don't
+// affect that clock, and they break the database driver.
 import { InvalidRequestError, milliseconds, type Duration } from '../../deliveries/src';
 import { codeOf, eventDestination, queuedEmailHandler, queuedEmailType, type QueueSeam } from '../../queue/src';
 

@@ -86,7 +86,7 @@ describeInBrowser('what an operator does', () => {
   const link = (name: string | RegExp, within: Page | Locator = page): Locator => within.getByRole('link', { name });
   const shows = (text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
 
-  it('sees why a message failed, and sends it again [OPS-1]', async () => {
+  it('sees why a message failed, and sends it again', async () => {
     const [id] = await failing(['Grace', 'Alan']);
     await page.goto(`${app.url}messages?status=failed`);
     await page.getByRole('heading', { name: '2 failed deliveries' }).waitFor();
@@ -108,7 +108,7 @@ describeInBrowser('what an operator does', () => {
     expect(app.letters.sent.filter((sent) => sent.id === id).map(({ attempt }) => attempt)).toEqual([1, 2]);
   });
 
-  it('sees which message blocks an ordered one, and releases it [OPS-1]', async () => {
+  it('sees which message blocks an ordered one, and releases it', async () => {
     app.parcels.manners.set('first', '410');
     const ids = await app.record('parcels', [
       { destination: 'first', orderingKey: 'customer 7' },
@@ -285,7 +285,7 @@ describeInBrowser('what an operator does', () => {
     await guest.close();
   });
 
-  it('does all of this with hostile texts, which are shown as they are [BL-037]', async () => {
+  it('does all of this with hostile texts, which are shown as they are', async () => {
     const image = '<img src=x onerror=window.__x=1>';
     const [id] = await app.record('letters', [
       {

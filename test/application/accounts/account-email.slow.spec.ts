@@ -69,7 +69,7 @@ const stored = async (id: string): Promise<Record<string, unknown>> => {
 };
 
 describe('a verification link', () => {
-  test('is sent when an account is created with an address, which becomes the primary one after verification [MAIL-1, MAIL-2, MAIL-10]', async () => {
+  test('is sent when an account is created with an address, which becomes the primary one after verification', async () => {
     const handle = 'signs-up';
     const account = await service.must<{ id: string }>('POST', '/accounts', {
       body: { handle, email: 'new@example.com' },
@@ -121,7 +121,7 @@ describe('a verification link', () => {
       (_, id) => service.database.query('UPDATE addresses SET link_expires_at = now() WHERE id = $1', [id]),
       'link_expired',
     ],
-  ])('is not sent to an address that %s in the meantime [MAIL-3]', async (_, change, why) => {
+  ])('is not sent to an address that %s in the meantime', async (_, change, why) => {
     const person = await service.person();
     const second = `${person.handle}-2@example.com`;
     await service.holding('email', async () => change(person, await addAddress(person, second)));
@@ -130,7 +130,7 @@ describe('a verification link', () => {
     expect(service.mail.at(second)).toEqual([]);
   });
 
-  test('works if it was made with an older key, but fails without being sent if that key was removed [MAIL-7]', async () => {
+  test('works if it was made with an older key, but fails without being sent if that key was removed', async () => {
     const [one, other] = [await service.person(), await service.person()];
     const unknownKey = [newKey()];
     const remake = async (person: Person, email: string, keys: readonly string[]): Promise<void> => {
@@ -151,7 +151,7 @@ describe('a verification link', () => {
     expect(service.mail.at('no-key@example.com')).toEqual([]);
   });
 
-  test('is the same on every attempt, with the same Message-ID [MAIL-8]', async () => {
+  test('is the same on every attempt, with the same Message-ID', async () => {
     const person = await service.person();
     const address = `${person.handle}-again@example.com`;
     const seen: Mail[] = [];
@@ -165,7 +165,7 @@ describe('a verification link', () => {
     expect(seen).toHaveLength(3);
   });
 
-  test('is retried for 24 hours [MAIL-21]', async () => {
+  test('is retried for 24 hours', async () => {
     const person = await service.person();
     const address = `${person.handle}-late@example.com`;
     let tries = 0;
@@ -235,7 +235,7 @@ describe('a verification link', () => {
 });
 
 describe('a recovery link', () => {
-  test('goes to the primary address and works once, and the response doesn’t reveal whether the account exists [MAIL-4]', async () => {
+  test('goes to the primary address and works once, and the response doesn’t reveal whether the account exists', async () => {
     const person = await service.person();
     const unknown = await service.call('POST', '/recoveries', { body: { email: 'nobody@example.com' } });
     const known = await service.call('POST', '/recoveries', { body: { email: person.email } });
@@ -280,7 +280,7 @@ describe('a recovery link', () => {
       async (p) => service.must('DELETE', `/account/addresses/${await service.addressId(p)}`, { token: p.token }),
       'address_removed',
     ],
-  ])('is not sent if it %s in the meantime [MAIL-5]', async (_, change, why) => {
+  ])('is not sent if it %s in the meantime', async (_, change, why) => {
     const person = await service.person();
     await service.holding('email', async () => change(person, await startRecovery(person)));
     const [link] = (await service.ended(person.accountId)).filter(({ is }) => is === 'recovery_link');
@@ -290,7 +290,7 @@ describe('a recovery link', () => {
 });
 
 describe('a recovery link during a key rotation', () => {
-  test('works if it was made with the older key, but fails without being sent if that key was removed [MAIL-7]', async () => {
+  test('works if it was made with the older key, but fails without being sent if that key was removed', async () => {
     const [one, other] = [await service.person(), await service.person()];
     const remake = async (person: Person, keys: readonly string[]): Promise<void> => {
       const id = await startRecovery(person);
@@ -332,7 +332,7 @@ describe('a notification', () => {
   ];
 
   test.each(concerned.map(([each, ids]) => [each.kind, each, ids] as const))(
-    '%s goes to the right addresses [MAIL-12, MAIL-14]',
+    '%s goes to the right addresses',
     (_, notification, ids) => {
       expect(addresseesOf(notification, verified).map(({ id }) => id)).toEqual(ids);
       const none = notification.kind.startsWith('address_re') ? ['a3'] : [];
@@ -340,7 +340,7 @@ describe('a notification', () => {
     },
   );
 
-  test('of a recovery goes once to every verified address, even if one is removed right afterwards [MAIL-12, MAIL-15, MAIL-16]', async () => {
+  test('of a recovery goes once to every verified address, even if one is removed right afterwards', async () => {
     const person = await service.person();
     const second = await service.verifiedAddress(person, `${person.handle}-2@example.com`);
     await addAddress(person, `${person.handle}-unverified@example.com`);
@@ -382,7 +382,7 @@ describe('a notification', () => {
     ).toBe(404);
   });
 
-  test('offers no undo if there is no other passkey, or after all passkeys were removed [MAIL-16]', async () => {
+  test('offers no undo if there is no other passkey, or after all passkeys were removed', async () => {
     const [bare, secured] = [await service.person(), await service.person()];
     await service.must('POST', '/account/passkeys', { token: secured.token, body: { name: 'Laptop' } });
     await complete(await startRecovery(bare), 'Phone');
@@ -398,7 +398,7 @@ describe('a notification', () => {
     }
   });
 
-  test('of a replaced or removed address goes to that address only [MAIL-13]', async () => {
+  test('of a replaced or removed address goes to that address only', async () => {
     const person = await service.person();
     const [second, third] = [`${person.handle}-2@example.com`, `${person.handle}-3@example.com`];
     const secondId = await service.verifiedAddress(person, second);
@@ -419,7 +419,7 @@ describe('a notification', () => {
     expect(subjects(person.email)).not.toContain('Your address was removed');
   });
 
-  test('arrives even if the account is purged right afterwards; alerts link to the alerts page; without an address, none is sent [MAIL-14, MAIL-15, MAIL-17]', async () => {
+  test('arrives even if the account is purged right afterwards; alerts link to the alerts page; without an address, none is sent', async () => {
     const [purged, silent] = [await service.person(), await service.person()];
     await service.holding('email', async () => {
       await operator('POST', purged, '/alerts', { subject: 'Look here', text: 'Something is wrong.' });
@@ -438,7 +438,7 @@ describe('a notification', () => {
     ]);
   });
 
-  test('is added to the inbox and recorded as an email in the transaction of the event [MAIL-11]', async () => {
+  test('is added to the inbox and recorded as an email in the transaction of the event', async () => {
     const { accountId } = await service.person();
     const notify = (end: () => void): Promise<unknown> =>
       service.dataSource.transaction(async (tx) => {
@@ -467,7 +467,7 @@ describe('a notification', () => {
     expect(await written()).toEqual([[{ kind: 'alert' }], ['notification'], [{ type: 'alert_raised' }]]);
   });
 
-  test('of an alert has no link if the application has no dashboard [MAIL-17]', async () => {
+  test('of an alert has no link if the application has no dashboard', async () => {
     const sender = service.application.nest.get(EmailSender);
     const textWhere = async (dashboard: boolean): Promise<string> => {
       const pages = new PublicPages(publicUrl, dashboard);
@@ -483,7 +483,7 @@ describe('a notification', () => {
     expect(await textWhere(false)).not.toMatch(/admin|alerts/);
   });
 
-  test('stores a copy of the address, which is deleted with the delivery, and shows operators only ids [MAIL-18]', async () => {
+  test('stores a copy of the address, which is deleted with the delivery, and shows operators only ids', async () => {
     const person = await service.person();
     await operator('POST', person, '/alerts', { subject: 's', text: 't' });
     const addressId = await service.addressId(person);
@@ -501,7 +501,7 @@ describe('a notification', () => {
   });
 });
 
-test('stores only digests of tokens [MAIL-6]', async () => {
+test('stores only digests of tokens', async () => {
   const person = await service.person();
   const id = await addAddress(person, `${person.handle}-2@example.com`);
   const recoveryId = await startRecovery(person);
@@ -520,7 +520,7 @@ test('stores only digests of tokens [MAIL-6]', async () => {
   }
 });
 
-test('a token is valid only for its purpose, key and id [MAIL-6]', () => {
+test('a token is valid only for its purpose, key and id', () => {
   const [a, b] = [[newKey()], [newKey()]];
   const [tokens, others, both] = [new LinkTokens(a), new LinkTokens(b), new LinkTokens([...b, ...a])];
   const id = '01890000-0000-7000-8000-000000000000';

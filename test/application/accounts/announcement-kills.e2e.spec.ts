@@ -10,7 +10,7 @@ beforeAll(async () => {
 
 afterAll(() => run?.close());
 
-test('reaches every recipient if processes are killed in the fan-out, right after the call and while sending [BL-079, SEND-1, NEWS-12]', async () => {
+test('reaches every recipient if processes are killed in the fan-out, right after the call and while sending', async () => {
   await run.move(recipients);
   expect(await run.killInFanOut(await run.startReplica())).toBe(0);
 

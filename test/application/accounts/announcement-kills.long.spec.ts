@@ -9,7 +9,7 @@ beforeAll(async () => {
 
 afterAll(() => run?.close());
 
-test('reaches all 5,000 recipients although processes are killed six times and accounts are created and deleted [BL-079, NEWS-12]', async () => {
+test('reaches all 5,000 recipients although processes are killed six times and accounts are created and deleted', async () => {
   await run.move(recipients);
   const { id, emails } = await run.announceAt(await run.startReplica());
   expect(emails).toBe(recipients);

@@ -73,7 +73,7 @@ const purgeAll = async (): Promise<void> => {
 
 afterEach(purgeAll);
 
-test('reaches every inbox, and by email those who want it; an essential one also those who opted out [NEWS-1, NEWS-3, NEWS-4]', async () => {
+test('reaches every inbox, and by email those who want it; an essential one also those who opted out', async () => {
   const [wants, not, silent, disabled] = [
     await service.person(),
     await service.person(),
@@ -118,7 +118,7 @@ test('reaches every inbox, and by email those who want it; an essential one also
   expect(emailed).toEqual([]);
 });
 
-test('uses the addresses and preferences at the time of sending [NEWS-4, NEWS-5, NEWS-6]', async () => {
+test('uses the addresses and preferences at the time of sending', async () => {
   const [moves, silent, disabled, not, purged] = [
     await service.person(),
     await service.person(),
@@ -148,7 +148,7 @@ test('uses the addresses and preferences at the time of sending [NEWS-4, NEWS-5,
   expect((await service.deliveries(purged.accountId)).filter(({ channel }) => channel === 'announcement')).toEqual([]);
 });
 
-test('links to the inbox, and has a one-click unsubscribe link unless it is essential; a GET changes nothing [NEWS-9]', async () => {
+test('links to the inbox, and has a one-click unsubscribe link unless it is essential; a GET changes nothing', async () => {
   const person = await service.person();
   const [usual, essential] = [await announce(), await announce(true)];
   await Promise.all([finished(usual.id), finished(essential.id)]);
@@ -204,7 +204,7 @@ test('has an unsubscribe link that still works after its key was removed', async
   expect(await preference(person)).toBe(false);
 });
 
-test('has the same unsubscribe link when it is sent again after a key rotation [MAIL-8]', async () => {
+test('has the same unsubscribe link when it is sent again after a key rotation', async () => {
   await service.person();
   const { id, subject } = await announce();
   await finished(id);
@@ -255,7 +255,7 @@ test('is sent once if submitted twice, and another text with the same id is refu
   expect(await service.must('GET', '/account/notifications', { token: person.token })).toHaveLength(1);
 });
 
-test('locks its recipients, so disabling or purging an account waits, and no delivery is missed [NEWS-2]', async () => {
+test('locks its recipients, so disabling or purging an account waits, and no delivery is missed', async () => {
   const [disabled, purged] = [await service.person(), await service.person()];
   const waiting = (like: string) =>
     service.database.query(
@@ -311,7 +311,7 @@ test('counts its emails as removed after clean-up has deleted its event', async 
   expect(await finished(id)).toMatchObject({ emails: 1, sent: 0, removed: 1 });
 });
 
-test('is retried for three days [NEWS-8]', async () => {
+test('is retried for three days', async () => {
   const person = await service.person();
   let tries = 0;
   service.mail.behave(() => ((tries += 1), 451));
@@ -338,7 +338,7 @@ test('is retried for three days [NEWS-8]', async () => {
   expect(row).toEqual({ last_error: 'expired' });
 });
 
-test('can’t be changed after it was sent [NEWS-7]', async () => {
+test('can’t be changed after it was sent', async () => {
   await service.person();
   const { id } = await announce();
   for (const column of ['subject', 'text', 'essential']) {
@@ -348,7 +348,7 @@ test('can’t be changed after it was sent [NEWS-7]', async () => {
   await finished(id);
 });
 
-test('can be sent only by operators, and an invalid one gets a message [NEWS-13]', async () => {
+test('can be sent only by operators, and an invalid one gets a message', async () => {
   const { token } = await service.person();
   const body = { id: randomUUID(), subject: 'Hello', text: 'You', essential: false };
   const answers = await Promise.all([
@@ -396,7 +396,7 @@ describe('to many', () => {
     await service.database.query('DELETE FROM accounts');
   });
 
-  test('takes as many statements as one recipient, and doesn’t delay verification links [NEWS-10, NEWS-11]', async () => {
+  test('takes as many statements as one recipient, and doesn’t delay verification links', async () => {
     const held = gate();
     service.mail.behave((mail) => (mail.subject.startsWith('Announcement') ? held.passed : undefined));
     try {

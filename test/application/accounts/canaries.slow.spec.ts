@@ -58,7 +58,7 @@ test('the search finds secrets in any encoding', () => {
   expect(foundIn('nothing', { secret })).toEqual([]);
 });
 
-test('the queue, its logs and its metrics contain no token, key, address or reply, except for the copied address of a notification [REC-5, MAIL-18, MAIL-29, OPS-8]', async () => {
+test('the queue, its logs and its metrics contain no token, key, address or reply, except for the copied address of a notification', async () => {
   const ada = await service.person('canary-ada');
   const second = 'canary-second@example.com';
   const refused = 'canary-refused@example.com';

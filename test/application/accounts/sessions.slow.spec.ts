@@ -77,7 +77,7 @@ async function told(accountId: string): Promise<string[]> {
 const operator = (method: string, { accountId }: Person, what = '') =>
   service.must(method, `/admin/accounts/${accountId}${what}`, { token: 'operator' });
 
-describe('notifies the clients that have tokens from a session when it ends early [LOGOUT-1]', () => {
+describe('notifies the clients that have tokens from a session when it ends early', () => {
   test.each<[string, (person: Person & { sid: string }) => Promise<unknown>]>([
     ['signing out', (p) => service.must('DELETE', `/account/sessions/${p.sid}`, { token: p.token })],
     [
@@ -104,7 +104,7 @@ describe('notifies the clients that have tokens from a session when it ends earl
     expect((await service.call('GET', '/account/sessions', { token: person.token })).status).toBe(401);
   });
 
-  test('does not notify clients without tokens, of expired sessions, or of other sessions [LOGOUT-3]', async () => {
+  test('does not notify clients without tokens, of expired sessions, or of other sessions', async () => {
     const person = await signedInAt('shop');
     const other = await service.signIn(person.handle);
     await authorize(other.token, 'wiki');
@@ -120,7 +120,7 @@ describe('notifies the clients that have tokens from a session when it ends earl
   });
 });
 
-test('ending a session does not wait for a slow client [SEND-1]', async () => {
+test('ending a session does not wait for a slow client', async () => {
   const person = await signedInAt('shop');
   const answered = gate();
   party.behave(() => answered.passed.then(() => undefined));
@@ -139,7 +139,7 @@ test('ending a session does not wait for a slow client [SEND-1]', async () => {
   expect(await told(person.accountId)).toEqual([`/shop/logout ${person.sid}`]);
 });
 
-test('recorded deliveries go to the recorded URL, even if the client is changed or deleted afterwards [REC-4, LOGOUT-5]', async () => {
+test('recorded deliveries go to the recorded URL, even if the client is changed or deleted afterwards', async () => {
   clients.set('moves', await register('moves', `${party.origin}/moves/logout`));
   clients.set('leaves', await register('leaves', `${party.origin}/leaves/logout`));
   const person = await signedInAt('moves', 'leaves');
@@ -236,7 +236,7 @@ describe('a recovery, which ends all sessions,', () => {
 });
 
 describe('the database records which clients have tokens', () => {
-  test('also if an older release redeems a code while the session ends [LOGOUT-4]', async () => {
+  test('also if an older release redeems a code while the session ends', async () => {
     const person = await signedInAt('shop');
     await authorize(person.token, 'wiki');
     const release = new Client({ connectionString: service.database.url });
@@ -262,7 +262,7 @@ describe('the database records which clients have tokens', () => {
     expect(await told(person.accountId)).toEqual([`/shop/logout ${person.sid}`, `/wiki/logout ${person.sid}`]);
   });
 
-  test('and refuses to delete an account whose sessions have not ended [LOGOUT-2]', async () => {
+  test('and refuses to delete an account whose sessions have not ended', async () => {
     const { accountId } = await service.person();
     await expect(service.database.query('DELETE FROM accounts WHERE id = $1', [accountId])).rejects.toThrow('sessions');
   });

@@ -92,7 +92,7 @@ class Served {
   }
 }
 
-describe('three replicas and the command migrate start on an empty database [BL-105]', () => {
+describe('three replicas and the command migrate start on an empty database', () => {
   const replicas: Served[] = [];
   let database: TestDatabase;
 
@@ -160,7 +160,7 @@ describe('three replicas and the command migrate start on an empty database [BL-
 });
 
 describe('the command migrate', () => {
-  it('leaves no changes when killed halfway, and the next run applies all migrations [BL-105]', async () => {
+  it('leaves no changes when killed halfway, and the next run applies all migrations', async () => {
     const database = await emptyDatabase();
     await database.query('CREATE SCHEMA deliveries');
     // The migration creates two tables and then waits for the lock on this table's name.

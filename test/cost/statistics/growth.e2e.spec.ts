@@ -1,4 +1,34 @@
-// Finds statements that read unrelated rows. README.md explains how.
+// Finds statements that read unrelated rows.
+//
+// Statistics stay fresh, and only recording, sending and clean-up must also survive wrong ones. A migration lets
+// autovacuum analyze the busy tables early. But no analysis sees uncommitted rows, and the next one can be a minute
+// away. Pages, counters and operators' actions may be slow for that minute.
+//
+// `growth.e2e.spec.ts` checks both halves of that rule. It plays a round of public calls beside 6,000 unrelated
+// deliveries, and `auto_explain` reports each plan as it really ran, also in triggers and foreign keys. A round needs
+// only a few rows. So a step that reads hundreds has read unrelated ones, and would grow with them.
+//
+// - From a calm time, before failures, holds and dedupe keys: Recording, sending and clean-up.
+// - The same, after autovacuum has analyzed what its settings select: Those, and the operators' and customers' calls.
+// - From emptied tables, with one dominant tenant: Recording, sending and clean-up.
+// - Fresh, with one dominant tenant: All.
+//
+// `limits.ts` has the limits, and lists the surveys: statements whose job is to count or to visit each receiver. They
+// may read each row twice.
+//
+// Add a call that runs it, and give a new table its rows in `unrelated-rows.ts`. If the test then fails, it prints the
+// step of the plan, the statement and its callers.
+//
+// - Joins a list with a whole table: Look up each row by itself: `CROSS JOIN LATERAL (… OFFSET 0)`.
+// - Takes another index that has one of the columns: Ask for an order that only the right index has, as `holdOfLaneSql`
+//   does.
+// - Belongs to an `UPDATE` of rows that it has locked: Find them by `ctid`, or with `byId`.
+// - Plans that are made while an index is about to gain a level. If the planner expects no rows, it prefers the index
+//   with fewer levels, even to one with the right order. That can happen to `delivery_lanes` at a few hundred holds,
+//   and ends with the next analysis. The test's plans are made on empty or on filled tables.
+// - A purge in the application's transaction has that connection's settings. If `delivery_attempts` was analyzed while
+//   it was emptied, the foreign key reads all of it until the next analysis.
+// - Dead rows and long lists. `growth` has the tests for those.
 import { DeliveryOperations } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { QueueCounter } from '../../../libs/monitoring/src';

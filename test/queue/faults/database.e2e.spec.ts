@@ -11,7 +11,7 @@ import { type Receiver, startReceiver } from './support/receiver';
 import { recordFor, type Replica, type ReplicaOrder, startReplica } from './support/replica';
 import { countByStatus, rowsOf } from '../../support/database/rows';
 
-describe('PostgreSQL is down for 10 s under load [BL-121]', () => {
+describe('PostgreSQL is down for 10 s under load', () => {
   const directory = join(tmpdir(), `nest-deliveries-outage-${process.pid}`);
   let server: Postgres;
   let pool: Pool;
@@ -94,7 +94,7 @@ describe('PostgreSQL is down for 10 s under load [BL-121]', () => {
   }, 90_000);
 });
 
-describe('pg_terminate_backend on every connection, of the workers and of the application [BL-121]', () => {
+describe('pg_terminate_backend on every connection, of the workers and of the application', () => {
   let database: TestDatabase;
   let receiver: Receiver;
   let replica: Replica;

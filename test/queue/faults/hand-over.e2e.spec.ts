@@ -4,7 +4,7 @@ import { type Receiver, startReceiver } from './support/receiver';
 import { recordFor, type Replica, startReplica } from './support/replica';
 import { rowsOf } from '../../support/database/rows';
 
-// BL-100: after a deployment, deliveries in flight stay with the old process until their long lease ends.
+// This must not happen: after a deployment, deliveries in flight stay with the old process until their long lease ends.
 
 let receiver: Receiver;
 const replicas: Replica[] = [];
@@ -36,7 +36,7 @@ function start(shutdownGrace: number): Replica {
   return replica;
 }
 
-it('releases deliveries in flight at the end of the grace period, and a new process sends them within seconds [BL-100]', async () => {
+it('releases deliveries in flight at the end of the grace period, and a new process sends them within seconds', async () => {
   // The receiver never responds. Ten more deliveries wait unclaimed behind the five slots.
   receiver.answer = () => {};
   const old = start(200);

@@ -9,8 +9,9 @@ import { attemptsOf, rowOf } from '../../support/database/rows';
 import { endOf, runTs, spawnTs } from '../../support/ts-child';
 import type { Told } from './support/retrying-main';
 
-// BL-121: a connection that the server closes ends the whole process. This file tests starts, shutdowns and commands;
-// test/queue/faults/database.e2e.spec.ts tests idle and busy processes, and a server that is down for 10 s.
+// This must not happen: a connection that the server closes ends the whole process. This file tests starts, shutdowns
+// and commands; test/queue/faults/database.e2e.spec.ts tests idle and busy processes, and a server that is down for 10
+// s.
 
 let receiver: Receiver;
 let killer: Client;
@@ -91,7 +92,7 @@ const untilLockIsAwaited = (): Promise<unknown> =>
     30_000,
   );
 
-it('fails to start with an error that can be caught if its connections are closed, and the next start succeeds [BL-121]', async () => {
+it('fails to start with an error that can be caught if its connections are closed, and the next start succeeds', async () => {
   await lockMigrations();
   start();
   for (const starts of [1, 2, 3]) {
@@ -112,7 +113,7 @@ it('fails to start with an error that can be caught if its connections are close
   expect({ code, unhandled: unhandled.test(stderr) }).toEqual({ code: 0, unhandled: false });
 }, 180_000);
 
-it('stores its outcomes and exits with 0 if its connections are closed during shutdown [BL-121]', async () => {
+it('stores its outcomes and exits with 0 if its connections are closed during shutdown', async () => {
   const held: ServerResponse[] = [];
   receiver.answer = (_, response) => void held.push(response);
   start();
@@ -132,7 +133,7 @@ it('stores its outcomes and exits with 0 if its connections are closed during sh
   expect(await attemptsOf(database, id)).toEqual([]);
 }, 180_000);
 
-it('a command that loses its connection prints one line and exits with 1 [BL-121]', async () => {
+it('a command that loses its connection prints one line and exits with 1', async () => {
   await lockMigrations();
   const command = runTs('src/cli.ts', {
     args: ['migrate'],

@@ -8,9 +8,10 @@ import { createTestDatabase, type TestDatabase } from '../../support/test-databa
 import { runTs, spawnTs } from '../../support/ts-child';
 import type { Started } from './support/migrating-main';
 
-// BL-105: replicas that start together on an empty database fail with duplicate relations, or each apply the migrations.
-// test/application/demo/application.e2e.spec.ts holds six processes and the command at the worst moment, and kills a command halfway. This test repeats
-// unsynchronized starts many times, also with an upgrade to apply.
+// This must not happen: replicas that start together on an empty database fail with duplicate relations, or each apply
+// the migrations. test/application/demo/application.e2e.spec.ts holds six processes and the command at the worst
+// moment, and kills a command halfway. This test repeats unsynchronized starts many times, also with an upgrade to
+// apply.
 
 const children: ChildProcess[] = [];
 
@@ -40,7 +41,7 @@ const versions = async (database: TestDatabase): Promise<unknown[]> =>
 
 const current = Array.from({ length: currentVersion }, (_, index) => index + 1);
 
-it('six processes and `migrate` start on an empty database, 20 times: one migrates, and all start [BL-105]', async () => {
+it('six processes and `migrate` start on an empty database, 20 times: one migrates, and all start', async () => {
   const six = sixProcesses();
   for (let round = 1; round <= 20; round += 1) {
     const database = await createTestDatabase({ empty: true });
@@ -53,7 +54,7 @@ it('six processes and `migrate` start on an empty database, 20 times: one migrat
   }
 });
 
-it('six processes start on the previous schema with 200,000 rows, and the first is killed halfway: one migrates, and all start [BL-105]', async () => {
+it('six processes start on the previous schema with 200,000 rows, and the first is killed halfway: one migrates, and all start', async () => {
   const nextRelease = { NODE_OPTIONS: `--require ${join(__dirname, 'support/next-release.cjs')}` };
   const database = await createTestDatabase();
   await database.query(
@@ -90,7 +91,7 @@ it('six processes start on the previous schema with 200,000 rows, and the first 
 });
 
 testWithPgBouncer(
-  'six processes start on an empty database behind PgBouncer in transaction mode: one migrates, and all start [BL-105]',
+  'six processes start on an empty database behind PgBouncer in transaction mode: one migrates, and all start',
   async () => {
     const six = sixProcesses();
     for (let round = 1; round <= 3; round += 1) {

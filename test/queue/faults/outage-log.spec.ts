@@ -4,7 +4,7 @@ import { WorkerDatabase } from '../../../libs/queue/src/database/connections/wor
 import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 
-describe('an outage is logged with two lines, even if statements from before it end later [BL-121]', () => {
+describe('an outage is logged with two lines, even if statements from before it end later', () => {
   let workers: WorkerDatabase;
   let killer: Client;
   let said: string[];

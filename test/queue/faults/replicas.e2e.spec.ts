@@ -50,7 +50,7 @@ function holdResponses(): ServerResponse[] {
   return held;
 }
 
-it('sends again with the same id after a SIGKILL between send and settle, within lease and poll interval [SEND-2]', async () => {
+it('sends again with the same id after a SIGKILL between send and settle, within lease and poll interval', async () => {
   const held = holdResponses();
   const first = replica();
   const [id] = await recordFor(database, [{}]);
@@ -74,7 +74,7 @@ it('sends again with the same id after a SIGKILL between send and settle, within
   expect(await rowOf(database, id!)).toMatchObject({ attempts: 2, crashes: 1 });
 });
 
-it('drops the late outcome of a replica that was frozen past its lease, and keeps the newer one [SEND-8]', async () => {
+it('drops the late outcome of a replica that was frozen past its lease, and keeps the newer one', async () => {
   const held = holdResponses();
   const stopped = replica();
   const [id] = await recordFor(database, [{}]);
@@ -150,7 +150,7 @@ async function recordAndClaim(): Promise<string> {
 // With `at once`, the process exits before it can send or give back the other deliveries of the claim. The position in the claim differs
 // too. A start takes more than a second, so two of the crashes are written into the tables, except in the long run.
 it.each([['immediately', 5] as const, ...longOnly(['sent', 0])])(
-  'a delivery that crashes its process (%s) fails as crashed, and the 20 beside it arrive [BL-013]',
+  'a delivery that crashes its process (%s) fails as crashed, and the 20 beside it arrive',
   async (boom, place) => {
     const payloads = Array.from({ length: 21 }, (_, index) => (index === place ? { boom } : {}));
     const poison = (await recordFor(database, payloads))[place];

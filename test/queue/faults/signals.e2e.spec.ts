@@ -10,8 +10,8 @@ import { scriptedChannel } from '../../support/channels/scripted-channel';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { spawnTs } from '../../support/ts-child';
 
-// BL-101: connections are closed before the last outcome is stored. test/queue/workers/worker/shutdown.slow.spec.ts tests `app.close()` and the import
-// order of modules.
+// This must not happen: connections are closed before the last outcome is stored.
+// test/queue/workers/worker/shutdown.slow.spec.ts tests `app.close()` and the import order of modules.
 
 let receiver: Receiver;
 let held: ServerResponse[];
@@ -64,7 +64,7 @@ async function isTakenOver(id: string): Promise<void> {
   expect(await attemptsOf(database, id)).toEqual([{ number: 1, outcome: 'crashed', error: 'crashed' }]);
 }
 
-it('stores an outcome that arrives after one or two SIGTERMs, and exits with 0 [BL-101]', async () => {
+it('stores an outcome that arrives after one or two SIGTERMs, and exits with 0', async () => {
   const one = start();
   const id = await inFlight();
   await one.ready;
@@ -77,7 +77,7 @@ it('stores an outcome that arrives after one or two SIGTERMs, and exits with 0 [
   expect(one.lines().filter((text) => /WARN|ERROR|pool|not established/i.test(text))).toEqual([]);
 });
 
-it('without shutdown hooks, a signal acts like a crash, and no delivery is lost [BL-101]', async () => {
+it('without shutdown hooks, a signal acts like a crash, and no delivery is lost', async () => {
   const one = start({ noHooks: true });
   const id = await inFlight();
   await one.ready;
@@ -86,7 +86,7 @@ it('without shutdown hooks, a signal acts like a crash, and no delivery is lost 
   await isTakenOver(id);
 });
 
-it('a second Ctrl-C ends an application that waits for a send with exit code 1, and no delivery is lost [BL-101]', async () => {
+it('a second Ctrl-C ends an application that waits for a send with exit code 1, and no delivery is lost', async () => {
   const child = spawnTs(join(__dirname, 'support/graceful-main.ts'), {
     args: [database.url, receiver.url],
     stdio: ['ignore', 'ignore', 'inherit'],

@@ -7,7 +7,8 @@ import { runTs, spawnTs } from '../../support/ts-child';
 import type { ClockSetting, Order, Question, Told } from './support/time-zone-main';
 import { firstInCi } from '../../support/long-run';
 
-// BL-111: times are shifted by the local time zone. One application is in Mexico City, one in Kolkata, the database in Auckland.
+// This must not happen: times are shifted by the local time zone. One application is in Mexico City, one in Kolkata,
+// the database in Auckland.
 
 /** In ms; no lease expires in these tests. */
 const lease = 30_000;
@@ -106,7 +107,7 @@ async function begunByNow(application: Application, name: string, id: string): P
   return named(application, name);
 }
 
-it('runs in two time zones, and stores all times with a time zone [BL-111]', async () => {
+it('runs in two time zones, and stores all times with a time zone', async () => {
   expect([west.offset, east.offset]).toEqual([360, -330]);
   const columns = await database.query<{ data_type: string }>(
     `SELECT DISTINCT data_type FROM information_schema.columns
@@ -116,7 +117,7 @@ it('runs in two time zones, and stores all times with a time zone [BL-111]', asy
 });
 
 describe.each(firstInCi(['west', 'east'] as const))(
-  'recorded in one time zone and sent in the other (%s) [BL-111]',
+  'recorded in one time zone and sent in the other (%s)',
   (direction) => {
     const sender = (): Application => (direction === 'west' ? west : east);
     const recorder = (): Application => (direction === 'west' ? east : west);
@@ -174,7 +175,7 @@ describe.each(firstInCi(['west', 'east'] as const))(
   },
 );
 
-it('shows the same times in UTC to both applications and to a command in a third zone, around daylight saving changes [BL-111]', async () => {
+it('shows the same times in UTC to both applications and to a command in a third zone, around daylight saving changes', async () => {
   const instants = [
     // Berlin, where one hour is skipped and one repeated.
     '2055-03-28T00:59:59.999Z',
@@ -204,7 +205,7 @@ it('shows the same times in UTC to both applications and to a command in a third
 
 // The database uses its own clock, not that of the application. Here the latter is set to a daylight saving change in Berlin, at
 // 01:00 UTC, months from now.
-describe('an application whose clock passes a daylight saving change [BL-111]', () => {
+describe('an application whose clock passes a daylight saving change', () => {
   beforeAll(async () => {
     await end(west);
     const preloaded = { NODE_OPTIONS: `--require ${join(__dirname, 'support/clock.cjs')}` };

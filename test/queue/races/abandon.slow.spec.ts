@@ -102,7 +102,7 @@ const abandonedEvents = (): Promise<Record<string, unknown>[]> =>
     "SELECT type, actor, payload, delivery_id FROM deliveries.events WHERE type = 'deliveries_abandoned' ORDER BY occurred_at",
   );
 
-it('abandons a key 30 days after its head failed: deletes the failure, cancels the deliveries behind it, and records both [ORDER-5]', async () => {
+it('abandons a key 30 days after its head failed: deletes the failure, cancels the deliveries behind it, and records both', async () => {
   await start({ run: [] });
   const { head, behind } = await stuckKey('k');
   const unordered = await enqueueOne(app, channel, {});
@@ -148,7 +148,7 @@ it('keeps failed keys of a channel with manual retention', async () => {
   expect(await countOf(database, 'deliveries')).toBe(9);
 });
 
-it('abandons up to 1,000 keys per transaction [CLEAN-2]', async () => {
+it('abandons up to 1,000 keys per transaction', async () => {
   await start({ run: [] });
   await stuckKeys(2_300, 2);
   expect(await app.cleaner.runOnce()).toMatchObject({ abandoned: { keys: 2_300, cancelled: 4_600 }, complete: true });
@@ -170,24 +170,21 @@ it('changes about 10,000 rows per transaction, without splitting a key', async (
   expect(transactions).toEqual([{ keys: 2 }, { keys: 3 }]);
 });
 
-it.each(['retry', 'cancel'] as const)(
-  'makes a concurrent %s wait, which then finds no delivery [CLEAN-3]',
-  async (operation) => {
-    await start({ run: [] });
-    const { head, behind } = await stuckKey('k');
-    const goOn = await holdUpAbandonment();
-    const cleaning = app.cleaner.runOnce();
-    await untilWaiting('clean-up holds its locks', 1, 'advisory');
-    const operating = app.operations[operation](head, { actor });
-    await untilWaiting('the operator waits for the row', 1, 'transactionid');
-    await goOn();
+it.each(['retry', 'cancel'] as const)('makes a concurrent %s wait, which then finds no delivery', async (operation) => {
+  await start({ run: [] });
+  const { head, behind } = await stuckKey('k');
+  const goOn = await holdUpAbandonment();
+  const cleaning = app.cleaner.runOnce();
+  await untilWaiting('clean-up holds its locks', 1, 'advisory');
+  const operating = app.operations[operation](head, { actor });
+  await untilWaiting('the operator waits for the row', 1, 'transactionid');
+  await goOn();
 
-    await expect(operating).rejects.toMatchObject({ code: 'DELIVERIES_NOT_FOUND', abandoned: true });
-    expect(await cleaning).toMatchObject({ abandoned: { keys: 1, cancelled: 1 } });
-    expect(await rowOf(database, behind)).toMatchObject({ status: 'cancelled' });
-    expect(await countOf(database, 'events', "type IN ('delivery_retried', 'delivery_cancelled')")).toBe(0);
-  },
-);
+  await expect(operating).rejects.toMatchObject({ code: 'DELIVERIES_NOT_FOUND', abandoned: true });
+  expect(await cleaning).toMatchObject({ abandoned: { keys: 1, cancelled: 1 } });
+  expect(await rowOf(database, behind)).toMatchObject({ status: 'cancelled' });
+  expect(await countOf(database, 'events', "type IN ('delivery_retried', 'delivery_cancelled')")).toBe(0);
+});
 
 it('skips a failure that an operator has locked, and one that was retried', async () => {
   await start({ run: [] });
@@ -202,7 +199,7 @@ it('skips a failure that an operator has locked, and one that was retried', asyn
   expect(await rowOf(database, first.behind)).toMatchObject({ status: 'pending' });
 });
 
-it('skips a key that an open transaction records with, and abandons it later [CLEAN-4]', async () => {
+it('skips a key that an open transaction records with, and abandons it later', async () => {
   await start({ run: [] });
   const open = await stuckKey('open');
   const free = await stuckKey('free');
@@ -217,7 +214,7 @@ it('skips a key that an open transaction records with, and abandons it later [CL
   expect(await countOf(database, 'deliveries', "status = 'pending'")).toBe(0);
 });
 
-it('skips the whole key if one of its deliveries is locked [CLEAN-2]', async () => {
+it('skips the whole key if one of its deliveries is locked', async () => {
   await start({ run: [] });
   const { head, behind } = await stuckKey('k');
   const third = await enqueueOne(app, channel, { n: 3 }, { orderingKey: 'k' });
@@ -229,7 +226,7 @@ it('skips the whole key if one of its deliveries is locked [CLEAN-2]', async () 
   expect(await app.cleaner.runOnce()).toMatchObject({ abandoned: { keys: 1, cancelled: 2 } });
 });
 
-it('does not block other keys meanwhile, and sends nothing out of order [ORDER-5]', async () => {
+it('does not block other keys meanwhile, and sends nothing out of order', async () => {
   await start({ pollInterval: 20 });
   // The head really fails; only its age is changed with SQL.
   const [head, second] = await enqueue(app, channel, [{ script: 'fails', n: 1 }, { n: 2 }], { orderingKey: 'k' });

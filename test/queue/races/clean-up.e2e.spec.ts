@@ -21,7 +21,7 @@ async function start(...given: Parameters<typeof startDeliveriesApp>): Promise<D
   return app;
 }
 
-it('clean-ups by four replicas and an operator don’t deadlock with workers or a bulk retry, and delete each row once [BL-032]', async () => {
+it('clean-ups by four replicas and an operator don’t deadlock with workers or a bulk retry, and delete each row once', async () => {
   const channel = scriptedChannel({ name: 'mail', maxAge: '1d', workers: 1, concurrency: 5 });
   channel.on('fails', (_, { number }) => (number === 1 ? failed(410) : succeeded()));
   const quiet = { cleanUpInterval: false, pollInterval: 50 } as const;

@@ -6,7 +6,7 @@ import { startDeliveriesApp, type DeliveriesApp } from '../../support/deliveries
 import { useApp } from '../../support/fixture';
 import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 
-// BL-001: workers pick up a delivery whose business row isn't visible yet.
+// This must not happen: workers pick up a delivery whose business row isn't visible yet.
 
 const { database, keep } = useApp({ database: 'shared', tearDown: () => Promise.all(apps.map((app) => app.close())) });
 let receiver: TestReceiver;
@@ -61,7 +61,7 @@ const rows = (...numbers: number[]): Promise<object[]> =>
     [numbers],
   );
 
-it('sends once after the commit, and nothing while the transaction is open [BL-001, REC-1]', async () => {
+it('sends once after the commit, and nothing while the transaction is open', async () => {
   const recorded = gate();
   const mayCommit = gate();
   const transaction = apps[0]!.dataSource.transaction(async (tx) => {
@@ -81,7 +81,7 @@ it('sends once after the commit, and nothing while the transaction is open [BL-0
   expect(await database.query('SELECT id FROM orders WHERE id = 7001')).toHaveLength(1);
 });
 
-it('sends nothing after a rollback [BL-001]', async () => {
+it('sends nothing after a rollback', async () => {
   const rolledBack = apps[0]!.dataSource.transaction(async (tx) => {
     await place(tx, 7002);
     await apps[0]!.recorder.outside(allReplicasPoll);
@@ -92,7 +92,7 @@ it('sends nothing after a rollback [BL-001]', async () => {
   expect([orders(7002), await rows(7002)]).toEqual([[], []]);
 });
 
-it('sends nothing after a commit that fails [BL-001]', async () => {
+it('sends nothing after a commit that fails', async () => {
   const failed = apps[0]!.dataSource.transaction(async (tx) => {
     await place(tx, 7003);
     await tx.query('UPDATE orders SET parent = 1 WHERE id = 7003');
@@ -102,7 +102,7 @@ it('sends nothing after a commit that fails [BL-001]', async () => {
   expect([orders(7003), await rows(7003)]).toEqual([[], []]);
 });
 
-it('does not send deliveries of a savepoint that was rolled back, but sends the others of its transaction [BL-001]', async () => {
+it('does not send deliveries of a savepoint that was rolled back, but sends the others of its transaction', async () => {
   await apps[0]!.dataSource.transaction(async (tx) => {
     await tx.query('SAVEPOINT here');
     await place(tx, 7004);

@@ -7,8 +7,9 @@ import { attemptsOf, expireLease, rowOf } from '../../support/database/rows';
 import { scriptedChannel, type ScriptedChannel } from '../../support/channels/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 
-// BL-008: the recovery of expired claims resets a delivery that has succeeded. Here recovery isn't a separate job: the claim statement
-// itself takes over expired claims. It skips locked rows and checks changed rows again.
+// This must not happen: the recovery of expired claims resets a delivery that has succeeded. Here recovery isn't a
+// separate job: the claim statement itself takes over expired claims. It skips locked rows and checks changed rows
+// again.
 
 let holder: Client;
 const apps: DeliveriesApp[] = [];
@@ -44,7 +45,7 @@ async function start(channel: ScriptedChannel, pollInterval: '1h' | '50ms' = '50
   return app;
 }
 
-it('keeps an outcome that waited for a lock until after the lease had expired, and does not send again [BL-008]', async () => {
+it('keeps an outcome that waited for a lock until after the lease had expired, and does not send again', async () => {
   const answer = gate();
   // Nothing looks for expired leases until the test wakes the worker: there are no polls, and the last claim found fewer deliveries than
   // free slots, so a freed slot doesn't cause another claim.
@@ -71,7 +72,7 @@ it('keeps an outcome that waited for a lock until after the lease had expired, a
   expect(app.tally.of('mail').lease_lost).toBe(0);
 });
 
-it('does not change a newer claim when the outcome of the expired one arrives [BL-008, SEND-6]', async () => {
+it('does not change a newer claim when the outcome of the expired one arrives', async () => {
   const late = gate();
   const slow = sendsWhen(late.passed);
   const first = await start(slow);
@@ -94,7 +95,7 @@ it('does not change a newer claim when the outcome of the expired one arrives [B
   expect(await attemptsOf(database, id)).toEqual([{ number: 1, outcome: 'crashed', error: 'crashed' }]);
 });
 
-it('claims an expired lease once when several replicas look for it at the same time [BL-008, SEND-6]', async () => {
+it('claims an expired lease once when several replicas look for it at the same time', async () => {
   const channels = [1, 2, 3].map(() => sendsWhen(Promise.resolve()));
   const running = await Promise.all(channels.map((channel) => start(channel)));
   const id = await enqueueOne(running[0]!, channels[0]!, {}, { notBefore: new Date(Date.now() + 3_600_000) });

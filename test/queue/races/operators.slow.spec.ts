@@ -25,7 +25,7 @@ it('a retry sends a failed delivery again with the same id', async () => {
   expect(channel.calls.map((call) => call.id)).toEqual([id, id]);
 });
 
-it('a retry or a cancel changes only the documented states, and does not affect a live claim [BL-038, OPS-2]', async () => {
+it('a retry or a cancel changes only the documented states, and does not affect a live claim', async () => {
   const channel = scriptedChannel({
     name: 'mail',
     maxAge: '1d',
@@ -106,7 +106,7 @@ it('a retry or a cancel changes only the documented states, and does not affect 
   send.open();
 });
 
-it('twenty concurrent retries cause one new attempt, and a concurrent retry and cancel end in one of two valid states [BL-038]', async () => {
+it('twenty concurrent retries cause one new attempt, and a concurrent retry and cancel end in one of two valid states', async () => {
   const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
   channel.on('fails once', (_, { number }) => (number === 1 ? failed(410) : succeeded()));
   app = await fixture.start([channel.type], { cleanUpInterval: false }, 20);

@@ -109,7 +109,7 @@ it('stores each outcome and one row for each attempt', async () => {
   tallied(app, { succeeded: 3, retried: 3, failed: 1 });
 });
 
-it('stores only a status code or an error code, no matter what the channel reports, returns or throws [REC-5]', async () => {
+it('stores only a status code or an error code, no matter what the channel reports, returns or throws', async () => {
   class RelayRefused extends Error {}
   const secret = 'to ada@example.com: oops\0tail';
   const byHand =
@@ -271,7 +271,7 @@ const cancel = (id: string) =>
     [id],
   );
 
-it('drops an outcome after a cancel, and logs it [SEND-8]', async () => {
+it('drops an outcome after a cancel, and logs it', async () => {
   const { channel, open } = gatedChannel();
   const app = await start(database.url, [channel.type]);
   const log = captureLog();
@@ -336,7 +336,7 @@ it('a locked row delays only its own settle, and is not mistaken for a lost leas
   expect(channel.calls).toHaveLength(3);
 });
 
-it('gives up storing an outcome shortly before the lease ends, counts nothing, and sends the delivery again [OPS-5]', async () => {
+it('gives up storing an outcome shortly before the lease ends, counts nothing, and sends the delivery again', async () => {
   const channel = scriptedChannel({ name: 'mail', maxAge: '1d', workers: 1, sendTimeout: 100, lease: 5_100 });
   const { passed, open } = gate();
   channel.on('gated', () => passed.then(succeeded));

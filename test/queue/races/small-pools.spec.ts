@@ -5,7 +5,8 @@ import { useApp } from '../../support/fixture';
 import { gate } from '../../support/until';
 import { startDeliveriesApp, type DeliveriesApp, transact } from '../../support/deliveries-app';
 
-// BL-114: with a small pool, a call inside a transaction that needs a second connection freezes the application.
+// This must not happen: with a small pool, a call inside a transaction that needs a second connection freezes the
+// application.
 
 const { database } = useApp({ database: 'shared' });
 let app: DeliveriesApp | undefined;
@@ -36,7 +37,7 @@ it.each([
   [1, 2],
   [2, 2],
   [1, 0],
-])('transactions on all %i connections finish, with %i workers [BL-114]', async (poolSize, workers) => {
+])('transactions on all %i connections finish, with %i workers', async (poolSize, workers) => {
   app = await startDeliveriesApp(database.url, [Letters], { workers }, poolSize);
   const { dataSource, recorder } = app;
   const open = gate();
@@ -53,7 +54,7 @@ it.each([
   expect(await database.query('SELECT FROM deliveries.deliveries')).toHaveLength(poolSize * 105);
 });
 
-it('uses only the caller’s connection while its transaction is open [BL-114]', async () => {
+it('uses only the caller’s connection while its transaction is open', async () => {
   app = await startDeliveriesApp(database.url, [Letters], { workers: 0, listen: false, runsOperations: false });
   // Client backends only, because PostgreSQL's own processes, such as autovacuum, run at any time.
   const others = (own: number): Promise<object[]> =>

@@ -144,7 +144,7 @@ describe('a transaction that rolls back', () => {
     ['WebhookOutbox.enqueue', (tx) => outbox.enqueue(tx, 'key', 'kind', Buffer.from('{}'))],
     ['WebhookReceipts.isFirst', (tx) => app.module.get(WebhookReceipts).isFirst(tx, { source: 'a', id: 'b' })],
   ];
-  it.each(calls)('rejects calls while ROLLBACK is in progress: %s [REC-2]', async (_, call) => {
+  it.each(calls)('rejects calls while ROLLBACK is in progress: %s', async (_, call) => {
     const kept = { ...letter('kept'), recipient: { person: 1 } };
     await app.dataSource.transaction((tx) => app.recorder.enqueue(tx, Letters, kept));
     for (const moment of moments) {
@@ -268,7 +268,7 @@ describe('a missing await', () => {
         await runner.release();
       },
     ],
-  ])('loses nothing, because the commit waits for the call: %s [REC-2]', async (_, transaction) => {
+  ])('loses nothing, because the commit waits for the call: %s', async (_, transaction) => {
     const channel = slowChannel();
     const committed = transaction(async (tx) => {
       void record(tx, 'kept');
@@ -449,7 +449,7 @@ describe('two thousand random transactions', () => {
     return [...entries, late];
   }
 
-  it('store and send what they recorded if they commit, and nothing otherwise [REC-2]', async () => {
+  it('store and send what they recorded if they commit, and nothing otherwise', async () => {
     const recorded = new Set<string>();
     const together = fc.array(anyPlan, { minLength: 50, maxLength: 50 });
     const keepsTheRule = async (plans: Plan[]): Promise<void> => {

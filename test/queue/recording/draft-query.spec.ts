@@ -31,7 +31,7 @@ const toEverybody = draftsFrom(
 const count = async (of: string): Promise<number> =>
   (await database.query<{ count: number }>(`SELECT count(*)::integer AS count FROM deliveries.${of}`))[0]!.count;
 
-test('one statement records a thousand deliveries, and all of them arrive [NEWS-10]', async () => {
+test('one statement records a thousand deliveries, and all of them arrive', async () => {
   letters.fanOut = ({ type }) => (type === 'announced' ? toEverybody : []);
   const recorded = await app.recorder.transaction((tx) => app.recorder.record(tx, announced));
   expect(recorded).toEqual({ eventId: expect.any(String) as string, deliveries: [], queried: 1_000 });

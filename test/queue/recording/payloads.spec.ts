@@ -11,7 +11,8 @@ import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import type { DeliveriesApp } from '../../support/deliveries-app';
 
-// BL-002: a payload that PostgreSQL can't store must be rejected before any SQL runs, and other payloads must be stored unchanged.
+// This must not happen: a payload that PostgreSQL can't store must be rejected before any SQL runs, and other payloads
+// must be stored unchanged.
 
 @DeliveryChannel({ name: 'notes', maxAge: '1h' })
 class Notes implements ChannelHandler {
@@ -37,7 +38,7 @@ beforeAll(async () => {
 const cyclic: Record<string, unknown> = {};
 cyclic['self'] = cyclic;
 
-it('rejects each invalid value with its path, and the caller’s transaction can still commit [BL-002]', async () => {
+it('rejects each invalid value with its path, and the caller’s transaction can still commit', async () => {
   const bad: [unknown, string][] = [
     [{ note: 'a\0b' }, 'payload.note'],
     [{ 'a\0': 1 }, 'the key "a\\u0000" in payload'],
@@ -62,7 +63,7 @@ it('rejects each invalid value with its path, and the caller’s transaction can
   expect(await database.query('SELECT FROM deliveries.deliveries')).toEqual([]);
 });
 
-it('sends the payload exactly as recorded, or refuses to record it [BL-002]', async () => {
+it('sends the payload exactly as recorded, or refuses to record it', async () => {
   const anything = fc.oneof(
     fc.jsonValue({ stringUnit: 'binary', maxDepth: 4 }),
     fc.double().map((n) => ({ n })),

@@ -80,7 +80,7 @@ const ways = Object.keys(waysToTransact) as Way[];
 class Changed extends Error {}
 
 describe('commit and rollback', () => {
-  it.each(ways)('neither shows nor sends anything before the commit: %s [REC-1]', async (way) => {
+  it.each(ways)('neither shows nor sends anything before the commit: %s', async (way) => {
     const recorded = gate();
     const mayCommit = gate();
     const transaction = waysToTransact[way](async (tx) => {
@@ -104,7 +104,7 @@ describe('commit and rollback', () => {
     expect(sent().toSorted()).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  it.each(ways)('leaves nothing after a rollback: %s [REC-1]', async (way) => {
+  it.each(ways)('leaves nothing after a rollback: %s', async (way) => {
     const transaction = waysToTransact[way](async (tx) => {
       await app.recorder.record(tx, written('a', 'b'));
       await app.recorder.enqueue(tx, Letters, { ...letter('c'), dedupeKey: 'c' });
@@ -117,7 +117,7 @@ describe('commit and rollback', () => {
     expect(await database.query(`SELECT FROM deliveries.events WHERE type = 'letters_written'`)).toEqual([]);
   });
 
-  it.each(ways)('leaves nothing after a failed commit: %s [REC-1]', async (way) => {
+  it.each(ways)('leaves nothing after a failed commit: %s', async (way) => {
     const transaction = waysToTransact[way](async (tx) => {
       const manager = 'manager' in tx ? tx.manager : tx;
       await manager.query('INSERT INTO orders (id, parent) VALUES (1, 99)');
@@ -364,7 +364,7 @@ describe('many deliveries', () => {
 });
 
 describe('events and their deliveries', () => {
-  it('stores the event unchanged, and passes the caller’s transaction to each channel [REC-3]', async () => {
+  it('stores the event unchanged, and passes the caller’s transaction to each channel', async () => {
     letters.fanOut = async ({ payload }, tx) => {
       const rows = await tx.query<{ id: number }[]>('SELECT id FROM orders WHERE id = $1', [
         (payload as { order: number }).order,
@@ -416,7 +416,7 @@ describe('events and their deliveries', () => {
     rejects: () => Promise.reject(new Changed('no')),
   };
   it.each(Object.entries(thrower))(
-    'fails if a channel %s in deliveries(), and leaves the transaction usable [REC-3]',
+    'fails if a channel %s in deliveries(), and leaves the transaction usable',
     async (_, fail) => {
       letters.fanOut = (event) => (event.type === 'bad' ? fail() : lettersWritten(event));
       await app.dataSource.transaction(async (tx) => {
@@ -501,7 +501,7 @@ describe('drafts', () => {
     expect(await storedTexts(database)).toEqual(['after all']);
   });
 
-  it('are copied when enqueue() is called, so later changes to the source have no effect [REC-4]', async () => {
+  it('are copied when enqueue() is called, so later changes to the source have no effect', async () => {
     const source = {
       ...letter('original'),
       payload: { text: 'original' },

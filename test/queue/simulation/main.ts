@@ -1,4 +1,4 @@
-// Plays seeds or named plans from the command line. See README.md.
+// Plays seeds or named plans from the command line. See test/README.md.
 /* oxlint-disable no-console -- the output of a command */
 import { writeSync } from 'node:fs';
 import { constants } from 'node:os';

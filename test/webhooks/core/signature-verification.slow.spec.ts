@@ -81,14 +81,14 @@ const anyMessage: fc.Arbitrary<Message> = fc.record({
 describe.each(Object.entries(schemes))('a message signed by %s', (_, sign) => {
   const raw = (message: Message): string[] => Object.entries(sign(message)).flat();
 
-  it('verifies, with header names in any case, and also a second time because verifiers keep no state [HOOK-59]', () => {
+  it('verifies, with header names in any case, and also a second time because verifiers keep no state', () => {
     const shouted = raw(example).map((text, index) => (index % 2 === 0 ? text.toUpperCase() : text));
     for (const headers of [raw(example), raw(example), shouted]) {
       expect(verify(headers, example.body)).toMatchObject({ id: example.id, timestamp });
     }
   });
 
-  it('fails with any single bit of a header or the body changed [HOOK-54]', () => {
+  it('fails with any single bit of a header or the body changed', () => {
     const headers = sign(example);
     const answers = bytesOf(headers, example.body).flatMap((bytes, place) =>
       Array.from({ length: bytes.length * 8 }, (__, bit) =>
@@ -99,7 +99,7 @@ describe.each(Object.entries(schemes))('a message signed by %s', (_, sign) => {
     expect(answers.length).toBeGreaterThan(800);
   });
 
-  it('fails with any bit changed, for random messages [HOOK-54]', () => {
+  it('fails with any bit changed, for random messages', () => {
     const anyBit = fc.property(anyMessage, fc.nat(), fc.nat(), (message, place, bit) => {
       const headers = sign(message);
       const parts = bytesOf(headers, message.body);
@@ -111,7 +111,7 @@ describe.each(Object.entries(schemes))('a message signed by %s', (_, sign) => {
     fc.assert(anyBit, { numRuns: 200 });
   });
 
-  it('fails with a shorter, longer or reformatted body [HOOK-58]', () => {
+  it('fails with a shorter, longer or reformatted body', () => {
     const spaced = { ...example, body: Buffer.from('{ "order": 42 }') };
     const answers = [
       spaced.body,
@@ -123,7 +123,7 @@ describe.each(Object.entries(schemes))('a message signed by %s', (_, sign) => {
     expect(answers).toEqual(['accepted', 'refused', 'refused', 'refused', 'refused']);
   });
 
-  it('fails with a missing, repeated or malformed header [HOOK-55]', () => {
+  it('fails with a missing, repeated or malformed header', () => {
     const entries = Object.entries(sign(example));
     const answers = entries.flatMap(([name, value]) => {
       const others = entries.filter(([other]) => other !== name).flat();
@@ -228,7 +228,7 @@ describe('a shared secret', () => {
   };
 
   it.each(['rullst-v1', 'v1'])(
-    'of %s is compared in constant time, whether the signature differs or matches [HOOK-56]',
+    'of %s is compared in constant time, whether the signature differs or matches',
     (name) => {
       const raw = Object.entries(schemes[name]!(example)).flat();
       const at = raw.findIndex((text) => /-signature$/i.test(text)) + 1;
@@ -243,7 +243,7 @@ describe('a shared secret', () => {
     },
   );
 
-  it('is compared even after another one has matched, so that the timing doesn’t reveal which one did [HOOK-56]', () => {
+  it('is compared even after another one has matched, so that the timing doesn’t reveal which one did', () => {
     const other = new StandardSecret(secretOf(32));
     const headers = signStandard([secret, other], { ...example, timestamp });
     const raw = Object.entries(headers).flat();

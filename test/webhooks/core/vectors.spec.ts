@@ -34,7 +34,7 @@ function thrownBy(call: () => unknown): unknown {
 }
 
 describe('rullst-v1', () => {
-  test.each(rullst.vectors)('$n: $name [HOOK-32, HOOK-53]', (vector) => {
+  test.each(rullst.vectors)('$n: $name', (vector) => {
     const key = new WebhookSigningKey(vector.key_id, vector.key_base64url);
     const body = bytesOf(vector.body_base64);
     const { id, kind, timestamp, headers } = vector;
@@ -47,7 +47,7 @@ describe('rullst-v1', () => {
     expect(thrownBy(verify) === undefined).toBe(!vector.name.includes('no legal clock'));
   });
 
-  test.each(refused.headers)('refused: $name [HOOK-55]', (vector) => {
+  test.each(refused.headers)('refused: $name', (vector) => {
     const key = new WebhookSigningKey(
       refused.key_id,
       (vector as { verify_key?: string }).verify_key ?? refused.key_base64url,
@@ -59,7 +59,7 @@ describe('rullst-v1', () => {
     expect(() => key.verify(parse(), body, refused.clock_ms, refused.max_skew_s)).toThrow(WebhookSignatureError);
   });
 
-  test.each(refused.skew)('skew: $name [HOOK-57]', ({ now_ms, max_skew_s, expect: expected }) => {
+  test.each(refused.skew)('skew: $name', ({ now_ms, max_skew_s, expect: expected }) => {
     const vector = named(refused.over_vector);
     const key = new WebhookSigningKey(vector.key_id, vector.key_base64url);
     const signature = WebhookSignature.fromRawHeaders(Object.entries(vector.headers).flat());
@@ -74,13 +74,13 @@ describe('rullst-v1', () => {
     expect((thrown as object | undefined)?.constructor).toBe(classes[expected]);
   });
 
-  test.each(refused.keys)('key: $name [HOOK-7]', ({ key_id, encoded, expect: expected }) => {
+  test.each(refused.keys)('key: $name', ({ key_id, encoded, expect: expected }) => {
     const make = (): WebhookSigningKey => new WebhookSigningKey(key_id, encoded);
     const { code, subject } = Object(thrownBy(make)) as Partial<WebhookInputError>;
     expect(code === undefined ? 'live' : `InvalidInput(${subject})`).toBe(expected);
   });
 
-  test('an empty or mock_ credential makes an offline key, which verifies nothing, not even its own signatures [HOOK-9]', () => {
+  test('an empty or mock_ credential makes an offline key, which verifies nothing, not even its own signatures', () => {
     for (const encoded of ['', 'mock_', 'mock_receiver', `mock_${'x'.repeat(123)}`]) {
       const key = new WebhookSigningKey('k', encoded);
       expect(key.offline).toBe(true);
@@ -115,7 +115,7 @@ describe('rullst-v1', () => {
     expect(() => verifyAt(last + 1)).toThrow(WebhookClockError);
   });
 
-  test('event keys and fingerprints [HOOK-18]', () => {
+  test('event keys and fingerprints', () => {
     for (const { key_base64url, namespace, event_key, tag_base64url } of rullst.event_key_tags) {
       expect(new WebhookSigningKey('k', key_base64url).eventKeyTag(namespace, event_key)).toBe(tag_base64url);
     }
@@ -139,7 +139,7 @@ describe('Standard Webhooks', () => {
     });
   });
 
-  test.each(standard.v1a)('v1a $n: $name [HOOK-53]', (vector) => {
+  test.each(standard.v1a)('v1a $n: $name', (vector) => {
     const { id, timestamp, headers } = vector;
     const body = bytesOf(vector.body_base64);
     for (const text of [vector.secret_whsk_seed, vector.secret_whsk_seed_and_public]) {
@@ -228,21 +228,18 @@ describe('Standard Webhooks', () => {
 
   const secretOf = (bytes: number): string => `whsec_${crypto.randomBytes(bytes).toString('base64')}`;
 
-  test.each([24, 32, 75])(
-    'standardwebhooks and svix verify signatures made with a secret of %i bytes [BL-066, HOOK-53]',
-    (bytes) => {
-      const secret = secretOf(bytes);
-      const timestamp = Math.floor(Date.now() / 1_000);
-      const body = Buffer.from('{ "a": 1 }');
-      const headers = { ...signStandard([new StandardSecret(secret)], { id: 'msg_1', timestamp, body }) };
-      expect(headers['webhook-signature']).toMatch(/^v1,[A-Za-z0-9+/]{43}=$/);
-      expect(new Webhook(secret).verify(body.toString(), headers)).toEqual({ a: 1 });
-      expect(() => new SvixWebhook(secret).verify(body.toString(), headers)).not.toThrow();
-      expect(() => new SvixWebhook(secret).verify('{}', headers)).toThrow('No matching signature');
-    },
-  );
+  test.each([24, 32, 75])('standardwebhooks and svix verify signatures made with a secret of %i bytes', (bytes) => {
+    const secret = secretOf(bytes);
+    const timestamp = Math.floor(Date.now() / 1_000);
+    const body = Buffer.from('{ "a": 1 }');
+    const headers = { ...signStandard([new StandardSecret(secret)], { id: 'msg_1', timestamp, body }) };
+    expect(headers['webhook-signature']).toMatch(/^v1,[A-Za-z0-9+/]{43}=$/);
+    expect(new Webhook(secret).verify(body.toString(), headers)).toEqual({ a: 1 });
+    expect(() => new SvixWebhook(secret).verify(body.toString(), headers)).not.toThrow();
+    expect(() => new SvixWebhook(secret).verify('{}', headers)).toThrow('No matching signature');
+  });
 
-  test('refuses a malformed secret, with an error that doesn’t repeat it [BL-066]', () => {
+  test('refuses a malformed secret, with an error that doesn’t repeat it', () => {
     const good = `whsec_${Buffer.alloc(25, 0xfb).toString('base64')}`;
     const bad = {
       unpadded: good.replace(/=+$/, ''),

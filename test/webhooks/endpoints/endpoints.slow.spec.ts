@@ -131,7 +131,7 @@ const noticesOf = ({ id }: WebhookEndpoint): unknown[] =>
     .events.filter(({ payload }) => (payload as { endpointId: string }).endpointId === id)
     .map(({ type, payload }) => [type, (payload as { reason?: string }).reason]);
 
-it('sends a message to each endpoint of its tenant that subscribes to its type, signed with the secrets of that endpoint [HOOK-62]', async () => {
+it('sends a message to each endpoint of its tenant that subscribes to its type, signed with the secrets of that endpoint', async () => {
   const all = await register({ schemes: ['standard', 'ed25519', 'rullst-v1'] });
   const { tenant } = all;
   const some = await register({ eventTypes: ['account.created', 'other'] }, tenant);
@@ -171,7 +171,7 @@ it('a Retry-After of an hour does not delay other messages once the endpoint res
   expect(await stateOf(refused)).toEqual({ status: 'pending', last_error: '503' });
 });
 
-it('a rotated secret stays valid during the overlap: Standard Webhooks sends both signatures, rullst-v1 only the old one [HOOK-63]', async () => {
+it('a rotated secret stays valid during the overlap: Standard Webhooks sends both signatures, rullst-v1 only the old one', async () => {
   const { tenant, own, id, secrets, receiver } = await register({ schemes: ['standard', 'rullst-v1'] });
   const next = await own.rotateSecret(id, { overlap: 3_600_000 });
   expect(next.secret).not.toBe(secrets.secret);
@@ -181,7 +181,7 @@ it('a rotated secret stays valid during the overlap: Standard Webhooks sends bot
   expect(during.headers['rullst-webhook-key-id']).toBe(secrets.keyId);
 });
 
-it('a rotation without overlap ends all earlier secrets in all schemes, including those that an earlier rotation had kept [HOOK-63]', async () => {
+it('a rotation without overlap ends all earlier secrets in all schemes, including those that an earlier rotation had kept', async () => {
   const { tenant, own, id, secrets, receiver } = await register({ schemes: ['standard', 'ed25519', 'rullst-v1'] });
   const earlier = [secrets];
   for (let count = 1; count < 5; count += 1) earlier.push(await own.rotateSecret(id));
@@ -216,7 +216,7 @@ it('a rotation without overlap ends all earlier secrets in all schemes, includin
   expect(headers['webhook-signature']!.split(' ')).toHaveLength(2);
 });
 
-it('a shorter overlap also applies to earlier secrets, and an invalid overlap is refused [HOOK-63]', async () => {
+it('a shorter overlap also applies to earlier secrets, and an invalid overlap is refused', async () => {
   const { tenant, own, id, secrets, receiver } = await register();
   await own.rotateSecret(id);
   await own.rotateSecret(id, { overlap: 1 });
@@ -230,13 +230,13 @@ it('a shorter overlap also applies to earlier secrets, and an invalid overlap is
   }
 });
 
-it('an endpoint has at most five valid secrets [HOOK-63]', async () => {
+it('an endpoint has at most five valid secrets', async () => {
   const { own, id } = await register();
   for (let count = 1; count < 5; count += 1) await own.rotateSecret(id);
   await expect(own.rotateSecret(id)).rejects.toMatchObject({ code: 'WEBHOOK_STATE' });
 });
 
-it('endpoint ids are not case-sensitive [HOOK-65]', async () => {
+it('endpoint ids are not case-sensitive', async () => {
   const { tenant, own, endpoint, receiver } = await register();
   const id = endpoint.id.toUpperCase();
   const { secret } = await own.rotateSecret(id, { overlap: 0 });
@@ -256,7 +256,7 @@ it('endpoint ids are not case-sensitive [HOOK-65]', async () => {
   expect(await own.endpoints()).toEqual({ items: [], next: undefined });
 });
 
-it('a message or endpoint whose row was moved can’t be decrypted, and nothing is sent [HOOK-64]', async () => {
+it('a message or endpoint whose row was moved can’t be decrypted, and nothing is sent', async () => {
   const [own, stranger] = [await register(), await register()];
   /** Publishes a message and changes rows in the same transaction, before anything is sent. */
   const after = (change: string, values: unknown[]): Promise<string> =>
@@ -287,7 +287,7 @@ it('a message or endpoint whose row was moved can’t be decrypted, and nothing 
   expect([own, stranger].map(({ receiver }) => receiver.arrivals.length)).toEqual([0, 1]);
 });
 
-it('sends a signed test message, but refuses it for a disabled endpoint [HOOK-66]', async () => {
+it('sends a signed test message, but refuses it for a disabled endpoint', async () => {
   const { own, id, secrets, receiver } = await register({ eventTypes: ['dead'] });
   const { messageId } = await own.sendTest(id);
   const { headers, body } = await arrived(receiver);
@@ -308,7 +308,7 @@ it('sends a signed test message, but refuses it for a disabled endpoint [HOOK-66
   await expect(own.sendTest(id)).rejects.toMatchObject({ code: 'WEBHOOK_STATE' });
 });
 
-it('deliveries to a disabled or deleted endpoint fail with that reason without delaying others, and can be retried by range [BL-055, HOOK-68]', async () => {
+it('deliveries to a disabled or deleted endpoint fail with that reason without delaying others, and can be retried by range', async () => {
   const dead = await register({ eventTypes: ['dead'] });
   const { tenant, own } = dead;
   const alive = await register({ eventTypes: ['alive'] }, tenant);
@@ -378,7 +378,7 @@ it('deliveries to a disabled or deleted endpoint fail with that reason without d
   await untilState(last, 'failed', 'endpoint_deleted');
 });
 
-it('an endpoint that never responds uses at most half of the slots, even with hundreds of waiting messages [HOOK-71]', async () => {
+it('an endpoint that never responds uses at most half of the slots, even with hundreds of waiting messages', async () => {
   const dead = await register();
   const others = await Promise.all(Array.from({ length: 20 }, () => register()));
   dead.receiver.answer(() => new Promise(() => undefined));
@@ -405,7 +405,7 @@ it('an endpoint that never responds uses at most half of the slots, even with hu
   await database.query('DELETE FROM deliveries.deliveries WHERE lane = $1', [dead.id]);
 });
 
-it('a 410 response disables the endpoint at once, and the reason is recorded [HOOK-67]', async () => {
+it('a 410 response disables the endpoint at once, and the reason is recorded', async () => {
   const { tenant, own, id: endpointId, endpoint, receiver } = await register();
   receiver.answer(() => 410);
   const id = await publish(tenant);
@@ -422,7 +422,7 @@ it('a 410 response disables the endpoint at once, and the reason is recorded [HO
   await untilState(next, 'succeeded', null);
 });
 
-it('disables an endpoint after days without a success, not after a number of failures, and warns first; a success resets this [HOOK-67]', async () => {
+it('disables an endpoint after days without a success, not after a number of failures, and warns first; a success resets this', async () => {
   const { tenant, own, id, endpoint, receiver } = await register();
   let answer = 500;
   receiver.answer(() => answer);
@@ -465,7 +465,7 @@ it('disables an endpoint after days without a success, not after a number of fai
   expect(noticesOf(endpoint).at(-1)).toEqual(['webhook_endpoint_disabled', 'failing']);
 });
 
-it('limits a tenant to 20 endpoints, also when they are registered concurrently [HOOK-70]', async () => {
+it('limits a tenant to 20 endpoints, also when they are registered concurrently', async () => {
   const own = webhooks.of(newTenant());
   const add = (): Promise<unknown> => own.create({ url: 'https://receiver.example/' });
   const results = await Promise.allSettled(Array.from({ length: 25 }, add));
@@ -556,7 +556,7 @@ it('keeps a secret that is rotated while its endpoint is re-encrypted under a ne
   new Webhook(secret!).verify(body.toString(), headers);
 });
 
-it('a rolling deployment can change the storage key, and all processes can read each other’s data [HOOK-4]', async () => {
+it('a rolling deployment can change the storage key, and all processes can read each other’s data', async () => {
   const shared = await createTestDatabase();
   const receiver = await startTestReceiver(certificate);
   receivers.push(receiver);

@@ -40,7 +40,7 @@ const verifiers: Record<string, (secret: string, arrival: Arrival) => unknown> =
   standardwebhooks: (secret, { body, headers }) => new StandardWebhook(secret).verify(body.toString(), headers),
 };
 
-it('endpoints move from Svix with their secrets, and receivers change nothing [HOOK-80]', async () => {
+it('endpoints move from Svix with their secrets, and receivers change nothing', async () => {
   // Svix accepts secrets of 24 to 75 bytes.
   const exported = [24, 32, 64, 75].map((length, index): Exported & { uid: string; secret: string } => ({
     uid: `customer-${index}`,

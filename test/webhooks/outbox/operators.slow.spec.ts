@@ -126,7 +126,7 @@ it.each<[string, () => Door | Promise<Door>]>([
   ['the admin API of the process that opened it', () => overHttp(opener)],
   ['the admin API of another process', () => overHttp(stranger)],
   ['the command line', byCommand],
-])('%s follows the rules of a namespace [HOOK-47]', async (_, open) => {
+])('%s follows the rules of a namespace', async (_, open) => {
   const door = await open();
   const { waiting, failed, cancelled } = await fillNamespace();
   const before = await kept();
@@ -148,7 +148,7 @@ it.each<[string, () => Door | Promise<Door>]>([
   expect(receiver.arrivals.map(({ headers }) => headers['rullst-webhook-id'])).toEqual([failed]);
 });
 
-it('the module option `channels` can’t loosen the rules of a namespace [HOOK-47]', async () => {
+it('the module option `channels` can’t loosen the rules of a namespace', async () => {
   const loose = { [channel]: { retention: { failed: '1s' }, revivesCancelled: true, maxAttempts: 99 } } as const;
   const start = startWebhooksApp(database.url, { keyring: newKeyring() }, { ...options, channels: loose });
   await expect(start).rejects.toThrow('names channel "webhooks.school", which no class of this application declares');

@@ -38,7 +38,7 @@ const configOf = (namespace = 'school'): WebhookConfig =>
 const enqueue = (outbox: WebhookOutbox, key: string): Promise<{ id: string; duplicate: boolean }> =>
   app.dataSource.transaction((tx) => outbox.enqueue(tx, key, 'a', Buffer.from('{}')));
 
-it('a new process sends recorded events, and another one sees that they were accepted [HOOK-52]', async () => {
+it('a new process sends recorded events, and another one sees that they were accepted', async () => {
   const [signing, storage] = [randomBytes(32), randomBytes(32)];
   const keyring = new WebhookKeyring(new WebhookStorageKey('storage-1', storage));
   app = await startWebhooksApp(database.url, { keyring });
@@ -66,7 +66,7 @@ it('a new process sends recorded events, and another one sees that they were acc
   expect(await enqueue(again, 'k')).toEqual({ id, duplicate: true, offline: false });
 });
 
-it('while PostgreSQL is down nothing is sent and callers get an error; afterwards nothing is lost [HOOK-50]', async () => {
+it('while PostgreSQL is down nothing is sent and callers get an error; afterwards nothing is lost', async () => {
   line = await lineTo(database.url);
   app = await startWebhooksApp(line.url, { keyring: newKeyring() }, { run: [], listen: false });
   const outbox = await app.outboxes.open(configOf(), newSigningKey(), { workers: 0 });
@@ -111,7 +111,7 @@ describe('when the connection to PostgreSQL fails between a 2xx response and its
     return row!;
   };
 
-  it('the error has the id and status, and the same bytes are sent again under the same id after the lease [HOOK-43]', async () => {
+  it('the error has the id and status, and the same bytes are sent again under the same id after the lease', async () => {
     const now = performance.now.bind(performance);
     const clock = jest.spyOn(performance, 'now');
     onCleanup(() => clock.mockRestore());
@@ -138,7 +138,7 @@ describe('when the connection to PostgreSQL fails between a 2xx response and its
     expect(receiver.arrivals).toHaveLength(2);
   });
 
-  it('stores the result if the connection is back before the lease ends, and sends once [HOOK-43]', async () => {
+  it('stores the result if the connection is back before the lease ends, and sends once', async () => {
     receiver.answer(() => {
       away();
       return 202;
@@ -155,7 +155,7 @@ describe('when the connection to PostgreSQL fails between a 2xx response and its
     expect(receiver.arrivals).toHaveLength(1);
   });
 
-  it('reports the event as accepted and sends it once if only the reply to the commit was lost [HOOK-43]', async () => {
+  it('reports the event as accepted and sends it once if only the reply to the commit was lost', async () => {
     const frozen = line!.freezeReplyTo('deliveries_settle');
     const dispatch = outbox.dispatchNext('w');
     await frozen;
@@ -168,7 +168,7 @@ describe('when the connection to PostgreSQL fails between a 2xx response and its
   });
 });
 
-it('does not send if the database doesn’t confirm the claim after the DNS lookup [HOOK-24]', async () => {
+it('does not send if the database doesn’t confirm the claim after the DNS lookup', async () => {
   app = await startWebhooksApp(database.url, { keyring: newKeyring() }, { run: [], listen: false });
   const outbox = await app.outboxes.open(configOf(), newSigningKey(), { workers: 0 });
   const { id } = await enqueue(outbox, 'k');
@@ -183,7 +183,7 @@ it('does not send if the database doesn’t confirm the claim after the DNS look
   expect(receiver.arrivals).toEqual([]);
 });
 
-it('a caller that stops waiting leaves nothing half done [HOOK-33, HOOK-51]', async () => {
+it('a caller that stops waiting leaves nothing half done', async () => {
   app = await startWebhooksApp(database.url, { keyring: newKeyring() }, { run: [] });
   const outbox = await app.outboxes.open(configOf(), newSigningKey(), { workers: 0 });
   // An enqueue that isn't awaited, in a transaction that rolls back.

@@ -58,7 +58,7 @@ const channelOf = (outbox: WebhookOutbox): Channel =>
     .all()
     .find(({ name }) => name === `webhooks.${outbox.namespace}`)!;
 
-it('the defaults are a lease of 30 s, 10 s per request, ten attempts and a window of one day [HOOK-21, HOOK-25]', async () => {
+it('the defaults are a lease of 30 s, 10 s per request, ten attempts and a window of one day', async () => {
   const outbox = await open();
   expect(channelOf(outbox)).toMatchObject({
     lease: 30_000,
@@ -77,7 +77,7 @@ it('the defaults are a lease of 30 s, 10 s per request, ten attempts and a windo
   expect(Math.abs(row!.window - 86_400) * 1_000).toBeLessThan(1 + performance.now() - began);
 });
 
-it('claims one event at a time, for 30 s [HOOK-23]', async () => {
+it('claims one event at a time, for 30 s', async () => {
   const outbox = await open();
   await enqueue(outbox, 'a');
   await enqueue(outbox, 'b');
@@ -101,7 +101,7 @@ it('claims one event at a time, for 30 s [HOOK-23]', async () => {
   expect(rows[0]!.lease).toBeLessThanOrEqual(30);
 });
 
-it('four workers of two processes send each event once [HOOK-33]', async () => {
+it('four workers of two processes send each event once', async () => {
   const other = await startWebhooksApp(database.url, { keyring }, { run: [] });
   try {
     const key = newSigningKey();
@@ -128,7 +128,7 @@ it('four workers of two processes send each event once [HOOK-33]', async () => {
   }
 });
 
-it('allows three seconds for DNS, three for connecting with TLS, and the rest of the send timeout for the response [HOOK-25]', async () => {
+it('allows three seconds for DNS, three for connecting with TLS, and the rest of the send timeout for the response', async () => {
   resolver.answer('silent.example.test', () => new Promise(() => undefined));
   const mute = createTcpServer((socket) => socket.on('error', () => undefined).resume());
   servers.push(mute);
@@ -164,7 +164,7 @@ it('allows three seconds for DNS, three for connecting with TLS, and the rest of
   expect(receiver.arrivals).toHaveLength(1);
 });
 
-it('retries after an unknown host name, an empty DNS response or a refused connection [HOOK-36]', async () => {
+it('retries after an unknown host name, an empty DNS response or a refused connection', async () => {
   resolver.answer('empty.example.test', []);
   const destinations = [
     WebhookDestination.approvedHttps('https://unknown.example.test/'),
@@ -188,7 +188,7 @@ it('retries after an unknown host name, an empty DNS response or a refused conne
 it.each([
   [200, { type: 'accepted' }],
   [400, { type: 'failed', code: '400' }],
-])('does not store the body of a %i response [HOOK-39]', async (status, outcome) => {
+])('does not store the body of a %i response', async (status, outcome) => {
   const canary = 'said-by-the-receiver';
   let written = 0;
   let ended: Promise<unknown> | undefined;
@@ -218,7 +218,7 @@ it.each([
   expect(JSON.stringify(rows)).not.toContain(canary);
 });
 
-it('a stale worker can neither end nor retry an event that was cancelled in the meantime [HOOK-45]', async () => {
+it('a stale worker can neither end nor retry an event that was cancelled in the meantime', async () => {
   const outbox = await open();
   const id = await enqueue(outbox);
   receiver.answer(async () => {
@@ -232,7 +232,7 @@ it('a stale worker can neither end nor retry an event that was cancelled in the 
   expect(rows).toEqual([{ status: 'cancelled', claim_token: null }]);
 });
 
-it('limits its own statements, and the wait of enqueue for locks, to ten seconds [HOOK-26]', async () => {
+it('limits its own statements, and the wait of enqueue for locks, to ten seconds', async () => {
   await database.query(`
     CREATE TABLE limits (what text, statement text, of_locks text);
     CREATE FUNCTION note_limits() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -271,7 +271,7 @@ it('limits its own statements, and the wait of enqueue for locks, to ten seconds
     DROP TRIGGER note ON deliveries.webhook_places`);
 });
 
-it('the window starts when an event gets its place in the quota, not when it starts to wait for one [HOOK-22]', async () => {
+it('the window starts when an event gets its place in the quota, not when it starts to wait for one', async () => {
   const outbox = await open(undefined, 1);
   const [taken, end] = [gate(), gate()];
   const first = app.dataSource.transaction(async (tx) => {
@@ -299,7 +299,7 @@ it('the window starts when an event gets its place in the quota, not when it sta
   expect(last!.begins.getTime()).toBeGreaterThanOrEqual(now.getTime());
 });
 
-it('the module on its own opens no outbox, sends nothing and has no routes [HOOK-13]', async () => {
+it('the module on its own opens no outbox, sends nothing and has no routes', async () => {
   const bare = await startWebhooksApp(database.url, {}, { run: [] });
   const before = await database.query('SELECT namespace FROM deliveries.webhook_namespaces');
   expect(

@@ -142,7 +142,7 @@ async function refusedIn(work: (tx: EntityManager) => Promise<unknown>): Promise
 }
 
 describe('sending', () => {
-  it('sends the exact bytes after the commit, with signatures of both schemes that other libraries can verify [HOOK-14, HOOK-15, HOOK-32, HOOK-53]', async () => {
+  it('sends the exact bytes after the commit, with signatures of both schemes that other libraries can verify', async () => {
     const secret = `whsec_${randomBytes(32).toString('base64')}`;
     const privateKey = new StandardPrivateKey(`whsk_${randomBytes(32).toString('base64')}`);
     const key = newSigningKey('receiver-key-2026-09');
@@ -196,7 +196,7 @@ describe('sending', () => {
     await until('it is stored', async () => (await rowOf(id)).status === 'succeeded');
   });
 
-  it('a rollback leaves neither an event nor a used place in the quota [HOOK-15]', async () => {
+  it('a rollback leaves neither an event nor a used place in the quota', async () => {
     const outbox = await open({ quota: 1 });
     await expect(
       app.dataSource.transaction(async (tx) => {
@@ -217,7 +217,7 @@ describe('sending', () => {
     });
   });
 
-  it('each attempt has the same id, a new timestamp and a valid signature, also after a lost response or a manual retry [BL-064, HOOK-42]', async () => {
+  it('each attempt has the same id, a new timestamp and a valid signature, also after a lost response or a manual retry', async () => {
     const secret = `whsec_${randomBytes(32).toString('base64')}`;
     const outbox = await open({ schemes: ['standard'], standardKeys: [new StandardSecret(secret)] });
     const id = await enqueue(outbox);
@@ -260,7 +260,7 @@ describe('sending', () => {
     [429, 'retryScheduled'],
     [500, 'retryScheduled'],
     [503, 'retryScheduled'],
-  ])('%i means %s, and redirects are not followed [HOOK-28, HOOK-35, HOOK-36, HOOK-37]', async (status, type) => {
+  ])('%i means %s, and redirects are not followed', async (status, type) => {
     const outbox = await open();
     const id = await enqueue(outbox);
     receiver.answer(() => ({ status, headers: { location: receiver.url } }));
@@ -270,14 +270,14 @@ describe('sending', () => {
     await makeDue(id);
   });
 
-  it('trusts only certificates of known authorities [HOOK-27, HOOK-36]', async () => {
+  it('trusts only certificates of known authorities', async () => {
     const outbox = await open({ destination: WebhookDestination.loopbackTest(receiver.url) });
     await enqueue(outbox);
     expect(await outbox.dispatchNext('w')).toMatchObject({ type: 'retryScheduled', code: /CERT|SIGNATURE/ });
     expect(receiver.arrivals).toEqual([]);
   });
 
-  it('does not connect if a name resolves to a non-public address or to more than 16 addresses [HOOK-29, HOOK-37]', async () => {
+  it('does not connect if a name resolves to a non-public address or to more than 16 addresses', async () => {
     const sockets: unknown[] = [];
     const count = socketCounter(sockets);
     const outbox = await open({
@@ -309,7 +309,7 @@ describe('sending', () => {
     expect(sockets).toEqual([]);
   });
 
-  it('checks after the DNS lookup that the event is still to be sent, and otherwise doesn’t send it [HOOK-24]', async () => {
+  it('checks after the DNS lookup that the event is still to be sent, and otherwise doesn’t send it', async () => {
     const outbox = await open({ destination: WebhookDestination.approvedHttps('https://slow.example.test/events') });
     const id = await enqueue(outbox);
     const sockets: unknown[] = [];
@@ -343,7 +343,7 @@ describe('retrying', () => {
     ['-1', undefined],
     ['1.5', undefined],
     ['Wed, 01 Jan 2031 00:00:00 GMT', undefined],
-  ])('Retry-After: %s [HOOK-38]', async (header, seconds) => {
+  ])('Retry-After: %s', async (header, seconds) => {
     const outbox = await open({ window: '1d' });
     const id = await enqueue(outbox);
     receiver.answer(() => ({ status: 503, headers: { 'retry-after': header } }));
@@ -373,7 +373,7 @@ describe('retrying', () => {
     expect(new Set(states)).toEqual(new Set(['succeeded']));
   });
 
-  it('spreads ten attempts over the window with growing delays, and fails after the tenth [HOOK-40]', async () => {
+  it('spreads ten attempts over the window with growing delays, and fails after the tenth', async () => {
     const outbox = await open({ window: '1d' });
     const id = await enqueue(outbox);
     receiver.answer(() => 500);
@@ -390,7 +390,7 @@ describe('retrying', () => {
     expect(await rowOf(id)).toMatchObject({ status: 'failed', attempts: 10 });
   });
 
-  it('sends nothing after the end of the window, which a manual retry doesn’t move [HOOK-41, HOOK-46]', async () => {
+  it('sends nothing after the end of the window, which a manual retry doesn’t move', async () => {
     const outbox = await open({ window: '1h' });
     const id = await enqueue(outbox);
     const { deadline } = await rowOf(id);
@@ -409,7 +409,7 @@ describe('retrying', () => {
     });
   });
 
-  it('a manual retry allows ten more attempts under the same id, but not for accepted, cancelled, purged or unknown events [HOOK-46]', async () => {
+  it('a manual retry allows ten more attempts under the same id, but not for accepted, cancelled, purged or unknown events', async () => {
     const outbox = await open();
     const id = await enqueue(outbox);
     receiver.answer(() => 500);
@@ -430,7 +430,7 @@ describe('retrying', () => {
 });
 
 describe('cancelling', () => {
-  it('is final for waiting, in-flight and failed events, and nothing can revive them [HOOK-44]', async () => {
+  it('is final for waiting, in-flight and failed events, and nothing can revive them', async () => {
     const outbox = await open();
     const [waiting, sending, failing] = [
       await enqueue(outbox, 'a'),
@@ -472,7 +472,7 @@ describe('cancelling', () => {
     expect(await outbox.dispatchNext('w')).toEqual({ type: 'idle' });
   });
 
-  it('a stale worker gets an error with the id and status of an accepted event that another worker has claimed [HOOK-43, HOOK-45]', async () => {
+  it('a stale worker gets an error with the id and status of an accepted event that another worker has claimed', async () => {
     const outbox = await open();
     const id = await enqueue(outbox);
     receiver.answer(async () => {
@@ -486,7 +486,7 @@ describe('cancelling', () => {
 });
 
 describe('event keys and quota', () => {
-  it('the same key and content return the first id; other content is a conflict, and the transaction can continue [HOOK-16]', async () => {
+  it('the same key and content return the first id; other content is a conflict, and the transaction can continue', async () => {
     const outbox = await open({ quota: 2 });
     const id = await enqueue(outbox, 'k', json({ a: 1 }));
     const again = (kind: string, body: Buffer): Promise<unknown> =>
@@ -522,7 +522,7 @@ describe('event keys and quota', () => {
   it.each([
     ['commits', 'duplicate'],
     ['rolls back', 'inserted'],
-  ])('a transaction waits for a concurrent one with the same key, which %s [HOOK-17]', async (ending, expected) => {
+  ])('a transaction waits for a concurrent one with the same key, which %s', async (ending, expected) => {
     const outbox = await open();
     const recorded = gate();
     const end = gate();
@@ -550,7 +550,7 @@ describe('event keys and quota', () => {
     expect((await second).id === (await first)).toBe(expected === 'duplicate');
   });
 
-  it('enforces the quota exactly for twenty concurrent callers, counts ended events, and leaves the transaction usable [HOOK-19]', async () => {
+  it('enforces the quota exactly for twenty concurrent callers, counts ended events, and leaves the transaction usable', async () => {
     const outbox = await open({ quota: 7 });
     const codes = await Promise.all(
       Array.from({ length: 20 }, (_, index) => refusedIn((tx) => outbox.enqueue(tx, `key-${index}`, 'a', json(index)))),
@@ -603,7 +603,7 @@ describe('event keys and quota', () => {
 
     afterEach(() => waitFor('10s'));
 
-    it('two that enqueue to two namespaces in opposite order both commit [HOOK-20]', async () => {
+    it('two that enqueue to two namespaces in opposite order both commit', async () => {
       const [one, other] = [await open(), await open()];
       const steps = [
         [into(one, 'a'), into(other, 'a')],
@@ -612,7 +612,7 @@ describe('event keys and quota', () => {
       expect(await crossing(steps)).toEqual(['accepted', 'accepted']);
     });
 
-    it('two that each hold the last place that the other needs are both refused it, and commit [HOOK-20]', async () => {
+    it('two that each hold the last place that the other needs are both refused it, and commit', async () => {
       const [one, other] = [await open({ quota: 1 }), await open({ quota: 1 })];
       await waitFor('50ms');
       const steps = [
@@ -661,7 +661,7 @@ describe('event keys and quota', () => {
       await expect(repeated).resolves.toMatchObject({ duplicate: true });
     });
 
-    it('twenty REPEATABLE READ transactions that all began before the first enqueue commit [HOOK-20]', async () => {
+    it('twenty REPEATABLE READ transactions that all began before the first enqueue commit', async () => {
       const outbox = await open();
       const begun = Array.from({ length: 20 }, () => gate());
       await Promise.all(
@@ -726,7 +726,7 @@ describe('event keys and quota', () => {
     ['a byte order mark', ['k', 'a', Buffer.from('\ufeff{}')]],
     ['a string instead of bytes', ['k', 'a', '{}']],
     ['65,537 bytes', ['k', 'a', Buffer.from(`"${'x'.repeat(65_535)}"`)]],
-  ])('refuses %s before anything is recorded [HOOK-14, HOOK-21]', async (_, [key, kind, bytes]) => {
+  ])('refuses %s before anything is recorded', async (_, [key, kind, bytes]) => {
     const outbox = await open();
     const enqueueBad = (tx: EntityManager): Promise<unknown> =>
       outbox.enqueue(tx, key as string, kind as string, bytes as Uint8Array);
@@ -734,7 +734,7 @@ describe('event keys and quota', () => {
     expect(await outbox.dispatchNext('w')).toEqual({ type: 'idle' });
   });
 
-  it('accepts the longest key, kind, namespace and body [HOOK-14]', async () => {
+  it('accepts the longest key, kind, namespace and body', async () => {
     const outbox = await open({ namespace: 'n'.repeat(128) });
     const body = Buffer.from(`"${'x'.repeat(65_534)}"`);
     const { id } = await app.dataSource.transaction((tx) =>
@@ -754,7 +754,7 @@ describe('opening', () => {
     ...changes,
   });
 
-  it('a namespace with different settings fails, says which setting differs, and sends nothing [HOOK-1]', async () => {
+  it('a namespace with different settings fails, says which setting differs, and sends nothing', async () => {
     const first = config();
     const key = newSigningKey();
     const standardKeys = [new StandardSecret(`whsec_${randomBytes(32).toString('base64')}`)];
@@ -794,7 +794,7 @@ describe('opening', () => {
     expect(await again.dispatchNext('w')).toMatchObject({ type: 'accepted' });
   });
 
-  it('needs a keyring with its storage key; a new primary key re-encrypts it, and the old one is needed until its events are gone [HOOK-2]', async () => {
+  it('needs a keyring with its storage key; a new primary key re-encrypts it, and the old one is needed until its events are gone', async () => {
     const first = config();
     const key = newSigningKey();
     const [old, fresh] = [newStorageKey('old'), newStorageKey('fresh')];
@@ -831,7 +831,7 @@ describe('opening', () => {
     expect(await last.failed()).toEqual([]);
   });
 
-  it('an event whose row was moved to another namespace or id can’t be decrypted, and is not sent [HOOK-3]', async () => {
+  it('an event whose row was moved to another namespace or id can’t be decrypted, and is not sent', async () => {
     const [from, to] = [await open(), await open()];
     const moved = await enqueue(from, 'a');
     await move(moved, `channel = 'webhooks.${to.namespace}', lane = '${to.namespace}'`);
@@ -842,7 +842,7 @@ describe('opening', () => {
     expect(receiver.arrivals).toEqual([]);
   });
 
-  it('several processes can open a namespace at the same time [HOOK-5]', async () => {
+  it('several processes can open a namespace at the same time', async () => {
     const options = config();
     const key = newSigningKey();
     const other = await startWebhooksApp(database.url, { keyring });
@@ -876,7 +876,7 @@ describe('opening', () => {
     expect(() => app.outboxes.get(options.namespace)).toThrow('is not open in this process');
   });
 
-  it('refuses a signing key that is also a storage key [HOOK-7]', async () => {
+  it('refuses a signing key that is also a storage key', async () => {
     const bytes = randomBytes(32);
     const shared = new WebhookKeyring(newStorageKey('a'), new WebhookStorageKey('b', bytes));
     const key = new WebhookSigningKey('k', bytes.toString('base64url'));
@@ -916,7 +916,7 @@ describe('opening', () => {
     env.restore();
   });
 
-  it('refuses non-public destinations, and test destinations that are not loopback [HOOK-6]', () => {
+  it('refuses non-public destinations, and test destinations that are not loopback', () => {
     for (const url of [
       'http://a.example/',
       'https://127.0.0.1/',
@@ -944,7 +944,7 @@ describe('opening', () => {
 
 describe('offline mode', () => {
   it.each(['', 'mock_receiver'])(
-    'with the credential %j, events are accepted and marked as not sent, without a DNS lookup or a connection [HOOK-9]',
+    'with the credential %j, events are accepted and marked as not sent, without a DNS lookup or a connection',
     async (encoded) => {
       const sockets: unknown[] = [];
       const count = socketCounter(sockets);
@@ -965,7 +965,7 @@ describe('offline mode', () => {
     },
   );
 
-  it('is reported once in the log, and in the readiness check until the outbox is closed [HOOK-10]', async () => {
+  it('is reported once in the log, and in the readiness check until the outbox is closed', async () => {
     const notes = async (): Promise<unknown> => {
       const { deliveries } = await app.module.get(DeliveriesHealthIndicator).readiness();
       return deliveries['notes'];
@@ -983,7 +983,7 @@ describe('offline mode', () => {
     expect(await notes()).toBeUndefined();
   });
 
-  it('is refused in production, as are test destinations [HOOK-11]', async () => {
+  it('is refused in production, as are test destinations', async () => {
     const options = {
       namespace: newNamespace(),
       destination: WebhookDestination.approvedHttps('https://a.example/'),
@@ -998,7 +998,7 @@ describe('offline mode', () => {
     );
   });
 
-  it('requireProduction() refuses a module that allows internal addresses, and opens nothing [HOOK-12]', async () => {
+  it('requireProduction() refuses a module that allows internal addresses, and opens nothing', async () => {
     const other = await startWebhooksApp(database.url, { keyring, http: { allow: ['10.1.2.3/32'] } }, { run: [] });
     const options = {
       namespace: newNamespace(),
@@ -1021,7 +1021,7 @@ describe('offline mode', () => {
 });
 
 describe('listing and purging', () => {
-  it('lists failed events with id, kind, attempts, code and time only, newest first [HOOK-48]', async () => {
+  it('lists failed events with id, kind, attempts, code and time only, newest first', async () => {
     const outbox = await open();
     const ids = [await enqueue(outbox, 'a'), await enqueue(outbox, 'b')];
     receiver.answer(() => 410);
@@ -1035,7 +1035,7 @@ describe('listing and purging', () => {
     for (const bad of [0, 101, 1.5]) await expect(outbox.failed(bad)).rejects.toMatchObject({ code: 'WEBHOOK_INPUT' });
   });
 
-  it('keeps ended events until they are purged, a hundred at a time, and never purges active ones or those within their window [HOOK-49]', async () => {
+  it('keeps ended events until they are purged, a hundred at a time, and never purges active ones or those within their window', async () => {
     const outbox = await open({ quota: 104, window: '1h' });
     const ids: string[] = [];
     await app.dataSource.transaction(async (tx) => {
@@ -1074,7 +1074,7 @@ describe('listing and purging', () => {
     await expect(enqueue(outbox, 'one-more')).rejects.toMatchObject({ code: 'WEBHOOK_CAPACITY' });
   });
 
-  it('namespaces are independent of each other [HOOK-8]', async () => {
+  it('namespaces are independent of each other', async () => {
     const [one, other] = [await open(), await open()];
     const id = await enqueue(one, 'same');
     expect(await enqueue(other, 'same', json('different'))).not.toBe(id);

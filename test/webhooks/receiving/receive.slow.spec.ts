@@ -160,7 +160,7 @@ describe.each(platforms)('a route behind @VerifyWebhook, on %s', (adapter) => {
 
   const fresh = (): string => `msg_${randomBytes(16).toString('hex')}`;
 
-  it('accepts messages of both schemes with their raw bytes, and rejects all others with the same response [HOOK-55, HOOK-60]', async () => {
+  it('accepts messages of both schemes with their raw bytes, and rejects all others with the same response', async () => {
     const first = fresh();
     expect(await post('/hooks/partner', flat(signed(body, first)), body)).toEqual({ status: 200, body: 'handled' });
     expect(handled[0]).toMatchObject({ source: 'partner', scheme: 'rullst-v1', id: first, kind: 'order.paid' });
@@ -195,7 +195,7 @@ describe.each(platforms)('a route behind @VerifyWebhook, on %s', (adapter) => {
     expect(await post('/hooks/partner', flat(good), body)).toEqual({ status: 200, body: 'handled' });
   });
 
-  it('accepts any content type, and rejects bodies above the limit, with or without Content-Length [HOOK-58]', async () => {
+  it('accepts any content type, and rejects bodies above the limit, with or without Content-Length', async () => {
     const long = Buffer.from(`["${'x'.repeat(limit - 3)}"]`);
     expect((await post('/hooks/partner', flat(signed(long), long), long)).status).toBe(413);
     const plain = { ...signed(body, fresh()), 'content-type': 'application/octet-stream' };
@@ -206,7 +206,7 @@ describe.each(platforms)('a route behind @VerifyWebhook, on %s', (adapter) => {
     expect((await post('/hooks/partner', flat(signed(exact, fresh()), exact), exact)).status).toBe(200);
   });
 
-  it('handles a message once: a concurrent copy waits, and is a duplicate if the first commits, or handled if it rolls back [HOOK-60]', async () => {
+  it('handles a message once: a concurrent copy waits, and is a duplicate if the first commits, or handled if it rolls back', async () => {
     const message = flat(signed(body, fresh()));
     for (const [ending, expected] of [
       ['rolls back', { status: 200, body: 'handled' }],
@@ -256,7 +256,7 @@ class AllController {}
 it.each([
   ['a route', OneOfManyController],
   ['a controller', AllController],
-])('an application does not start if %s names an unknown sender [HOOK-61]', async (_, controller) => {
+])('an application does not start if %s names an unknown sender', async (_, controller) => {
   const app = (await compile([controller])).createNestApplication({ logger: false });
   await expect(app.init()).rejects.toMatchObject({
     code: 'WEBHOOK_CONFIGURATION',
@@ -267,7 +267,7 @@ it.each([
   await app.close();
 });
 
-it('refuses every message whose body was discarded before the application got it, and logs how to fix it [HOOK-58]', async () => {
+it('refuses every message whose body was discarded before the application got it, and logs how to fix it', async () => {
   const module = await compile();
   const app = module.createNestApplication({ logger: false });
   const serve = app.getHttpAdapter().getInstance();
@@ -288,7 +288,7 @@ it('refuses every message whose body was discarded before the application got it
   expect(lines.join()).toContain('rawBody: true');
 });
 
-it('keeps receipts for 35 days or at least twice the tolerance, and then deletes them [HOOK-60]', async () => {
+it('keeps receipts for 35 days or at least twice the tolerance, and then deletes them', async () => {
   const module = await compile();
   await module.init();
   const [receipts, dataSource] = [module.get(WebhookReceipts), module.get(DataSource)];

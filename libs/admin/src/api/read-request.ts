@@ -1,3 +1,4 @@
+// The API accepts changes only as JSON, and not from other sites.
 import { InvalidRequestError } from '../../../queue/src';
 import { conditionKinds, read } from '../../../operations/src';
 import type { FieldKinds } from '../../../options/src';

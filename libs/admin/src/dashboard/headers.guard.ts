@@ -1,3 +1,5 @@
+// Forms have two CSRF checks: `Sec-Fetch-Site` and a token in form and cookie. Browsers send the header only to HTTPS
+// and localhost, and a sibling domain could set the cookie.
 import { Injectable, type CanActivate, type ExecutionContext } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { type IncomingRequest, refuseForeignReads } from '../../../pages/src';

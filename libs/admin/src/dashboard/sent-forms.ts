@@ -1,3 +1,5 @@
+// Each page puts a `once` with its time into its forms. A process answers a form that it has just seen with the first
+// result, so a double click acts once without scripts. A form of an old tab leaves alone what has happened since.
 import type { DashboardResponse } from './answer';
 
 /** How long the response to a form is kept after it is ready, for a second submission of the same form. */

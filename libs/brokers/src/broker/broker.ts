@@ -1,3 +1,5 @@
+// Exchanges, queues and streams are not declared. They belong to the deployment, which chooses durability and limits.
+// The exceptions are JetStream's consumer, and the place for messages that can't be stored.
 import type { Outcome } from '../../../deliveries/src';
 
 /** A delivery, ready to be published. */

@@ -1,3 +1,5 @@
+// The library owns the connection. Nest's `ClientProxy` doesn't report a message that no queue takes, and clients that
+// reconnect by themselves buffer messages, which would then arrive after their attempt has ended.
 import { inOwnContext } from '../../../queue/src';
 import { singleFlight, withTimeout } from '../../../utils/src';
 import { BrokerUnavailableError } from '../errors';

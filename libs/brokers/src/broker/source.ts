@@ -1,3 +1,5 @@
+// One message is pending per queue, in all processes together. A handler's `orderingKey` reads the body, so a consumer
+// can't tell which messages may overtake each other.
 import { type MessageSink, type MessageSource, messageSourceKey } from '../../../queue/src';
 import type { Broker } from './broker';
 import { describeProblem } from './problems';

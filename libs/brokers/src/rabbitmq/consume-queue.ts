@@ -1,3 +1,5 @@
+// A message that can't be stored now is kept, not returned. Returning it uses up a quorum queue's `delivery-limit`, and
+// can change the order. If RabbitMQ takes it back, no process subscribes again until the inbox can store.
 import { EventEmitter, on } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Channel, ConsumeMessage } from 'amqplib';

@@ -1,3 +1,7 @@
+// One pure function judges the answers of all transports. A reader turns a receipt or an error into an `Answer`, and
+// decides nothing. `judge` returns the outcome, and whom the answer concerns. The breaker, the health check and the
+// learned rates read that verdict. To support another SDK, extend its reader, and add it to
+// `test/email/answers.slow.spec.ts`, which runs one table of answers against the real SDKs.
 import { failed, type Outcome, retry, succeeded } from '../../../deliveries/src';
 import { isRelayError } from '../../../monitoring/src';
 import { emailHandlersChannel } from '../../../queue/src';

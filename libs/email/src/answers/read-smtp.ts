@@ -1,3 +1,7 @@
+// Errors are attributed to the account or to a message. All commands up to `MAIL FROM` are the same for every message,
+// so a permanent error there concerns the account. Later replies are recognized by their enhanced status code and their
+// words. A wrong guess must not block the channel, so a refused trial makes way for another message. Once that is
+// accepted, the refused email pauses nothing any more.
 import { getSystemErrorName } from 'node:util';
 import { type Answer, invalidEmail, invalidSenderCode, type Refusal, type Stage } from './answer';
 

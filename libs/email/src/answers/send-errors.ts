@@ -1,3 +1,5 @@
+// A transport's error travels beside its outcome. Outcomes are stored and logged, so this file keeps the errors apart,
+// and only `onSendError` gets them. `EmailSender` also passes it the error of an email that can't be built.
 import type { Outcome } from '../../../deliveries/src';
 import type { TransportResult } from '../transport';
 

@@ -1,3 +1,8 @@
+// A refusal with an unknown text is classified by whether it repeats. The first emails fail at once, since one bad
+// address is the usual case, and are retried if the refusal repeats. Mistyped domains repeat too, and no list knows
+// every relay's words for them, so a repeat only raises a suspicion. If the suspicion leads to a pause, that pause ends
+// after two seconds, to try emails that haven't been refused. The patterns of known refusals are still needed for
+// `outcomeOfSmtpError`, which sees one reply, and for applications whose recipients share a domain.
 import { EventEmitter, once } from 'node:events';
 import { BoundedSet, withTimeout } from '../../../utils/src';
 import { domainOf } from '../compose/address';

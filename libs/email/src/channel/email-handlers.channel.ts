@@ -1,3 +1,5 @@
+// Each email handler is a lane, and no outcome puts it on hold. A hold would let one refused address delay the
+// handler's other emails.
 import {
   type Attempt,
   type ChannelHandler,

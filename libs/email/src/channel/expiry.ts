@@ -1,3 +1,5 @@
+// An email's expiry is checked twice: before any code of the application runs, and after the waits for a slot and a
+// rate. `Tuning.expiryOf` keeps the workers from failing the email instead.
 import { type Attempt, type Delivery, type Outcome, skipped } from '../../../deliveries/src';
 import {
   emailExpiredReason,

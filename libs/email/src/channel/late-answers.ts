@@ -1,3 +1,5 @@
+// An overdue email keeps its claim. Most transports can't be aborted, and aborting after `DATA` causes a second copy.
+// So `LateAnswers` prolongs the attempt, which frees the worker's slot but not the transport's.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { type Attempt, type Delivery, failed, type Outcome, postponed, retry } from '../../../deliveries/src';

@@ -1,3 +1,7 @@
+// Templates use a subset of Handlebars. The only helpers are `if`, `unless` and `each`, and partials see only the
+// arguments that they are passed. The check can therefore trace every `{{…}}` to a field, through partials and lists,
+// and verify that both halves use the same fields. An empty line must follow the subject, which prevents additional
+// headers.
 import { existsSync } from 'node:fs';
 import type { EmailKind } from './email-kind';
 import { readTemplates, displayPath } from './read-templates';

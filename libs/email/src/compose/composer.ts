@@ -1,3 +1,4 @@
+// `List-Unsubscribe` has no `mailto:` address, because RFC 8058 requires HTTPS.
 import type { Delivery } from '../../../deliveries/src';
 import { InvalidEmailError } from '../errors';
 import { domainOf, readAddress, type Sender } from './address';

@@ -1,3 +1,9 @@
+// Content types are derived from fields. Types don't exist at runtime, but templates and contents must be checked then.
+// So a kind declares its fields as values. They determine the type of its content, and are used to check templates at
+// startup, and contents before sending.
+//
+// A kind defines the whole message. Choosing a template by name, or passing the subject when sending, would show typos
+// only at runtime and define a message in two places.
 import { EmailKindError, InvalidEmailError } from '../errors';
 import { toSingleLine, stripControlCharacters } from './clean';
 

@@ -1,3 +1,8 @@
+// Escaping is checked by context. Handlebars escapes `{{name}}` for text and quoted attributes only. That doesn't
+// protect styles, scripts, comments and event handlers, nor a `href`, where an escaped `javascript:` URL still works.
+// So the check determines where in the HTML a value is used. A URL must begin with a `link` field, which is checked, or
+// with a fixed scheme and host.
+
 /** The HTML context of a value, which determines whether escaping protects it. */
 export type HtmlContext =
   | { readonly is: 'text' }

@@ -1,3 +1,10 @@
+// A queued email is in a separate table, and its payload has only the options for the queue, such as `data`, its
+// template's name and the hash of its address. A payload can't hold a large file, is stored twice, and stays after the
+// success. Triggers delete the email, so the statements of workers, clean-up and purges are the same for every
+// application and release. The ciphertext is bound to its event's id.
+//
+// A queued email of up to 64 KiB is usually read without a separate statement. The claim by id returns it, and the
+// emails of a scan share one read.
 import type { Attempt, Delivery } from '../../../deliveries/src';
 import {
   BatchLoader,

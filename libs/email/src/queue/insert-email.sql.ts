@@ -1,3 +1,5 @@
+// `sendMail` writes the email and its event with one statement. If a channel's keys or queries need more, the email is
+// in the first. A worker therefore never finds an event without its email.
 import {
   emailHandlersChannel,
   isOpen,

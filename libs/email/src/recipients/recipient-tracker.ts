@@ -1,3 +1,7 @@
+// A retry narrows the envelope. `RecipientTracker` stores digests of the finished recipients under the claim's token,
+// before the outcome. Positions wouldn't do, because a handler can reorder its recipients. If only copies remain, the
+// same transaction records `emailSent` and takes the delivery out of its ordering key. A second delivery for the copies
+// would have another id, from which handlers derive their links.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { type Attempt, type Outcome, retry, succeeded } from '../../../deliveries/src';

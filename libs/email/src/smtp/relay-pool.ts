@@ -1,3 +1,5 @@
+// `url` is nodemailer's pool, with `maxRequeues: 0`. The pool would otherwise send a message again if its connection
+// breaks. It doesn't get the attempt's signal, because aborting a relay that confirms slowly causes a second copy.
 import { EmailOptionsError } from '../errors';
 import { signedHeaders } from './dkim';
 import { loadNodemailer } from './load-nodemailer';

@@ -1,3 +1,6 @@
+// A queued email's `Date` is set on the built message. Applications compare the options of `sendMail` in their tests,
+// and pass them to SDKs, so this file adds none. Only that message also shows whether an email has a sender, because
+// defaults and plugins can add one.
 import type { MailerOptions } from '../transport';
 import { plainTransports } from './mailer-rendering';
 import { messageIdOf } from './message-id';

@@ -1,3 +1,5 @@
+// Options of `sendMail` are checked, not normalized. API transports read them without nodemailer's parser. Mailgun's,
+// for example, joins `{ name, address }` without quotes.
 import { domainOf, type Sender } from '../compose/address';
 import { InvalidEmailError } from '../errors';
 import type { MailerOptions, OutgoingEmail, PreparedEmail } from '../transport';

@@ -1,3 +1,5 @@
+// A queued email above 1 MiB is read only when it has one of the slots for large emails. Reading, decrypting and
+// encoding it take several times its size, and many such reads at once starve the workers' connections.
 import { isWorthStreaming, streamInChunks } from './chunks';
 import type { MailerOptions } from '../transport';
 import { plainTransports } from './mailer-rendering';

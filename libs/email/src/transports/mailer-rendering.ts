@@ -1,3 +1,6 @@
+// Rendering is watched inside the application's mailer. Its errors have any shape, so this file wraps the adapter and
+// the resolver, and checks for a body after nodemailer's plugins have run. That check applies only to this module's
+// emails.
 import { getAsyncValue, withAsyncValue } from '../../../queue/src';
 import type { MailerOptions } from '../transport';
 import { settingsOf, transporterFor } from './mailer-members';

@@ -1,3 +1,6 @@
+// The backlog is counted once. `backlogSql` reads a channel's pending deliveries in one pass, and `QueueCounter` passes
+// the result on to all gauges and to readiness. For a new number, add a column there. Pages run the same statement.
+// Checks read rows again only for what no index has, such as errors and the destinations of emails.
 import {
   awaitsItsTime,
   besideLatestOnly,

@@ -1,3 +1,13 @@
+// Blocked deliveries are subtracted from the due ones, starting from the failures and retries that block them. Looking
+// up the head of every key would read the table once per key. From 50,000 retries on, the one pass reads the table
+// instead of the index.
+//
+// "Due" has two public meanings, whose numbers must not change. The state `due` of lists includes blocked, held and
+// paused deliveries, but no running ones or retries. The workload, which `deliveries_due` shows, includes running and
+// paused ones and retries whose time has come, but no blocked or held ones.
+//
+// A postponed delivery keeps the state `due`, but neither it nor those behind it count as workload. With a key, that
+// holds only for the last 30 minutes of its wait.
 import {
   awaitsItsTime,
   besideLatestOnly,

@@ -1,3 +1,6 @@
+// The first line and the gauges read the same SQL: this file for deliveries that keep failing, and `senders.sql.ts` for
+// the inbox. They use only the tables, so all processes agree. After each count, `operations` also exports its whole
+// judgement as a gauge.
 import {
   besideLatestOnly,
   handlerNameSql,

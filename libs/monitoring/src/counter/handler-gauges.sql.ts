@@ -1,3 +1,4 @@
+// One statement reads all handlers. A handler has 25 series, so that 100 handlers stay below 3,000.
 import { isPaused, laneHeld } from '../../../queue/src';
 import { backlogsSql } from '../backlog/backlog.sql';
 import { jsonArraySql } from './gauges.sql';

@@ -1,3 +1,6 @@
+// Metrics are computed when they are scraped. prom-client's `observe` and `inc` cost 30 times as much as adding to a
+// number. The indexes of pending deliveries include the columns for the gauges, so that counting a million reads from
+// the table only what was retried since the last vacuum.
 import type * as PromClient from 'prom-client';
 import type { Metric, Registry } from 'prom-client';
 import { Injectable, type OnApplicationBootstrap, type OnApplicationShutdown, type OnModuleInit } from '@nestjs/common';

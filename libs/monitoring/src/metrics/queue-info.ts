@@ -1,3 +1,6 @@
+// A process names its queue in one series, `deliveries_queue_info`, because a new label on the others would break
+// users' queries. The id comes from the catalogs, since processes may reach one database through different hosts. A new
+// metric needs a recording rule before an alert can use it, and the same join in each panel.
 import type { MetricDefinition, Sample } from './metric';
 
 /**

@@ -1,3 +1,6 @@
+// A minute's backlog is one row of `delivery_counts`, under the channel `*`, so idle channels add no rows, and a chart
+// reads one row per step. With metrics, their count is stored. Without them, the workers' sample runs `backlogSql`
+// instead of `workloadSql`, and so also reads what is scheduled or waits for a retry.
 import { Injectable } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../options/src';
 import {

@@ -1,3 +1,6 @@
+// Operators judge receivers, not queues. While a receiver is down, backoff keeps its messages from being due, so a
+// queue that looks at due deliveries seems fine. Workers add each outcome to a tally in memory and write it in groups,
+// which costs a delivery 36 bytes of WAL instead of 119. Processes can write in any order.
 import { Injectable } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../options/src';
 import {

@@ -1,3 +1,14 @@
+// The package has its own address table, because the `range()` of ipaddr.js calls `5f01::1`, `8000::1` and most
+// reserved IPv6 space "unicast", and refuses blocks that the registry calls reachable.
+//
+// The table is a dated copy of the IANA registries, in `address-policy/`. IANA changes it once or twice a year. To
+// update it:
+//
+// 1. Download the CSV files of both Special-Purpose Address Registries from IANA's site.
+// 2. Run `node scripts/compare-registries.mjs ipv4.csv ipv6.csv`. It lists blocks that were added, removed or changed.
+// 3. Change the tables and their date (`registriesAsOf`). For a new block that is globally reachable, decide whether
+//    `strict` allows it.
+// 4. Run `npm run docs:tables` to update the generated page, and run the tests.
 import { type Block, reachableBlock, refusedBlock, translatedBlock, unicastBlock } from './address';
 import type { AddressReason } from './address';
 

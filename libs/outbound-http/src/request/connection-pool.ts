@@ -1,3 +1,6 @@
+// The pool keeps one undici `Client` per connection instead of a `Pool` per origin. An attempt may only reuse a
+// connection to an address that it has checked. One pool per set of addresses would start over whenever a name server
+// rotates its answers.
 import type { PoolLimits } from '../options';
 import { Connection, type ConnectorContext, type Route } from './connection';
 

@@ -1,3 +1,6 @@
+// The client has its own connector instead of undici's with a `lookup` hook. The hook is never called for IP literals.
+// It also leaves the choice of addresses to Node, which abandons each address but the last after 250 ms, so only the
+// last address of a distant receiver would be reached. Our connector keeps trying all addresses in parallel.
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type SecureContext } from 'node:tls';
 import type { Client } from 'undici';

@@ -1,3 +1,5 @@
+// undici's own timeouts are off, because they are only accurate to half a second, and each covers only part of an
+// attempt.
 import { type Phase } from './outcome-of';
 
 /** The result of an attempt that was stopped by a time limit or a signal. */

@@ -1,3 +1,5 @@
+// undici never gets the path of a URL. Suppressing tracing instead would only reach tools that use OpenTelemetry's
+// context, and would also drop their spans and `traceparent`.
 import type { Socket } from 'node:net';
 
 /**

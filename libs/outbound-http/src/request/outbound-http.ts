@@ -1,3 +1,7 @@
+// Only `idempotent` requests are repeated if a reused connection turns out to be closed. The receiver may already have
+// processed the request. This is also why the default idle time is short: it ends before that of most servers.
+//
+// A client keeps up to 16 MiB of TLS sessions, and the DNS answers for up to 10,000 names, each for at most 30 seconds.
 import { createSecureContext, rootCertificates, type SecureContext } from 'node:tls';
 import { InvalidRequestError } from '../errors';
 import type { Profile } from '../address-policy/classify-address';

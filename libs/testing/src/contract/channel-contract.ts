@@ -1,3 +1,6 @@
+// The contract calls the channel directly, with a signal and a deadline like a worker's. It needs no mocks: the channel
+// contacts its receiver over the network, as in production. `test/testing/channel-contract.slow.spec.ts` has a broken
+// channel for each rule, which violates only that rule.
 import { type ContractRule, contractRules } from './contract-rules';
 import { type ChannelSubject, ContractFixture } from './contract-fixture';
 import * as record from './record-rules';

@@ -1,3 +1,5 @@
+// The browser reports its time zone once, and the next link carries it. So the server formats all times, and the fields
+// of forms use the same zone.
 import { dayMs, hourMs, secondMs } from '../../../utils/src';
 
 /** Formats times and numbers for a visitor. */

@@ -1,3 +1,4 @@
+// Colors that a theme leaves out are derived from the others, with enough contrast for text.
 import { byDefault, either, type Given, nested, type OptionPath, type Resolved, text } from '../../../options/src';
 import { palette } from '../../../pages/src';
 import { type Color, contrast, mix, mixUntilReadable, readColor, writeColor } from './color';

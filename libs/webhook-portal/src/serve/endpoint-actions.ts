@@ -1,3 +1,7 @@
+// Each form has an idempotency key, so a double click acts once and both answers show the secret. The key expires; the
+// id of a new endpoint and that of the old secret then keep a reload from acting again.
+//
+// A form carries what its page has shown, such as the old values or the time of a list, and acts only on that.
 import { v7 as uuidv7 } from 'uuid';
 import { parseBoolean, matchChoice, parseUuid } from '../../../options/src';
 import { type NewEndpoint, type TenantWebhooks, WebhookNotFoundError, WebhookStateError } from '../../../webhooks/src';

@@ -1,3 +1,4 @@
+// A URL can't fake a result. `?sent=` and `?pending=` only say what to look up.
 import { Req } from '@nestjs/common';
 import { GetPage, type IncomingRequest, PostForm, type Reply, type RouteRequest } from '../../../pages/src';
 import * as endpoints from './endpoint-actions';

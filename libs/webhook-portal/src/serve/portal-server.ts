@@ -1,3 +1,5 @@
+// The portal reads forms itself if the application has no parser for them. With Fastify, it adds one that only accepts
+// requests to its own pages.
 import { HttpException, Inject, Injectable, StreamableFile } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../options/src';
 import {

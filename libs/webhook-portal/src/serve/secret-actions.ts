@@ -1,3 +1,5 @@
+// A secret is shown in the answer to its form, not after a redirect, so that it is in no URL and no cookie. A reload
+// sends the form again.
 import { dropsUnusedSecret } from '../../../utils/src';
 import { WebhookStateError } from '../../../webhooks/src';
 import { hasSingleSignature, rotatePage } from '../pages/rotate-page';

@@ -1,3 +1,6 @@
+// New texts go into `english.ts` only. A translation that lacks a text shows the English one. The key of a text that no
+// page uses any more moves to `retiredNames`, because unknown keys are refused at startup.
+
 /**
  * All English texts of the portal, which are the fallback for every language. `{name}` is replaced; texts with a count
  * have a form for each plural category of the language.

@@ -1,3 +1,10 @@
+// A namespace is a channel. It therefore has workers, leases, metrics, pauses and admin routes like any other channel.
+// A process only works on the namespaces that it opened. The rules of a namespace are channel settings (`retention:
+// 'manual'`, `revivesCancelled: false`), and its deadline is stored in the delivery's row. The admin API and bulk
+// operations respect them without knowing about webhooks, even in a process that never opened the namespace.
+//
+// The backoff spans the window. With a first bound of 1/512 of the window, ten attempts always fit, and take half of
+// the window on average.
 import { type Attempt, type Delivery, failed, type Outcome, retry, skipped } from '../../../deliveries/src';
 import { OutboundHttp } from '../../../outbound-http/src';
 import { type Message, openMessage, SealBrokenError, type WebhookKeyring } from '../core/seal/keyring';

@@ -1,3 +1,12 @@
+// A quota is spread over 32 counters. Each enqueuing transaction locks one counter until it ends, which keeps the quota
+// exact. With a single counter, transactions would wait for each other, and those that use two namespaces could
+// deadlock. When a namespace is full, the counters are compared with its rows, in case some were deleted by hand.
+//
+// The function `webhook_enqueue` records an event in one statement. PL/pgSQL can catch a deadlock or a serialization
+// failure and keep the caller's transaction usable. That takes a subtransaction per event: the INSERT may wait for
+// another transaction with the same key, and a wait can end in a deadlock. The function polls locked counters every 10
+// ms instead of waiting for the lock. PostgreSQL resolves a deadlock by aborting any of the transactions involved,
+// which could be one that has nothing to do with webhooks.
 import type { Transaction } from '../../../deliveries/src';
 import {
   type CallerTransaction,

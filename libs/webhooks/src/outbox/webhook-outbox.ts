@@ -1,3 +1,7 @@
+// Duplicates are compared by an HMAC of the content. A plain digest would allow short bodies to be guessed, and the
+// sealed payload differs each time.
+//
+// The kind is sealed with the body. `failed` decrypts the rows that it lists, at most a hundred.
 import {
   type DeliveredByHand,
   type DeliveryOperations,

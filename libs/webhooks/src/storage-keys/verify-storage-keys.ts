@@ -1,3 +1,5 @@
+// A storage key is remembered only with proof. Otherwise the first start after an upgrade could remember a wrong key,
+// and refuse the right one.
 import { createHmac } from 'node:crypto';
 import { DeliveriesLogger } from '../../../options/src';
 import { isBeingRestored, type QueueSeam } from '../../../queue/src';

@@ -1,3 +1,5 @@
+// Rotating the storage key reseals endpoints and namespaces, but not messages. Messages end by themselves, and
+// rewriting them would compete with the workers for their rows.
 import { NamedSql, outboxPrefix, type QueueSeam, webhooksChannel } from '../../../queue/src';
 import { type EndpointRow, openContent, sealContent } from '../endpoints/endpoint/endpoint-store';
 import { WebhookConfigurationError } from '../core/errors';

@@ -26,7 +26,7 @@ async function start(to: Receiver, options: Parameters<typeof startDeliveriesApp
   return app;
 }
 
-it('a failed head blocks its key until it is retried, and then sent first, or cancelled [ORDER-4]', async () => {
+it('a failed head blocks its key until it is retried, and then sent first, or cancelled', async () => {
   const to = receiver();
   let refusing = true;
   to.on('refused', () => (refusing ? failed(422) : succeeded()));
@@ -65,7 +65,7 @@ it('a head that waits for a retry blocks its key, and cancelling it releases the
   await arrived(to, 'a', 1, 2, 3);
 });
 
-it('a head cancelled in flight blocks its key until its lease ends, and its outcome is dropped [ORDER-6]', async () => {
+it('a head cancelled in flight blocks its key until its lease ends, and its outcome is dropped', async () => {
   const to = receiver({ sendTimeout: '30s', lease: '60s' });
   const answer = gate();
   to.on('slow', async () => {

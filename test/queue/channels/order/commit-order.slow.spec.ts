@@ -50,7 +50,7 @@ async function waiter(app: DeliveriesApp, to: Receiver, parcel: Parcel): Promise
   return { ended };
 }
 
-it('deliveries of three transactions arrive in the order of the commits, not of begin or record [ORDER-1]', async () => {
+it('deliveries of three transactions arrive in the order of the commits, not of begin or record', async () => {
   const to = receiver();
   const app = await start(to, { run: [] });
   /** A transaction that records `n` and commits when the test calls `commit`. */
@@ -88,7 +88,7 @@ it('deliveries of three transactions arrive in the order of the commits, not of 
   await arrived(to, 'a', 3, 1, 2);
 });
 
-it('a transaction that uses a locked key waits for the commit, and its delivery arrives later [ORDER-2]', async () => {
+it('a transaction that uses a locked key waits for the commit, and its delivery arrives later', async () => {
   const to = receiver();
   const app = await start(to);
   const commits = gate();
@@ -176,7 +176,7 @@ it('a rollback, whole or to a savepoint, frees its ordinals, and gaps don’t ma
   await arrived(to, 'a', 1, 2, 3, 4, 1, 2, 3, 4, 5, 6);
 });
 
-it('1,000 deliveries with 50 keys from 24 concurrent recorders arrive in commit order at three replicas [ORDER-1]', async () => {
+it('1,000 deliveries with 50 keys from 24 concurrent recorders arrive in commit order at three replicas', async () => {
   const to = receiver({ concurrency: 20, retry: { first: 10, max: 20 } });
   to.on('busy once', (_, { number }) => (number === 1 ? retry(503) : succeeded()));
   // Records the actual commit order with a deferred trigger, independently of the ordinals.

@@ -6,7 +6,7 @@ import { cancel, retryFailed } from './support/operator';
 import { arrived, commit, everyKeyWasLookedAt, parcels, type Receiver, receiver, unordered } from './support/parcels';
 import type { DeliveriesApp } from '../../../support/deliveries-app';
 
-describe('a delivery that waits for its retry blocks its own key and no other [BL-019]', () => {
+describe('a delivery that waits for its retry blocks its own key and no other', () => {
   const fixture = useApp();
   const { database } = fixture;
   let app: DeliveriesApp;

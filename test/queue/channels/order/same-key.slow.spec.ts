@@ -4,7 +4,7 @@ import { until } from '../../../support/until';
 import { commit, parcels, type Receiver, receiver } from './support/parcels';
 import { type DeliveriesApp, startDeliveriesApp } from '../../../support/deliveries-app';
 
-describe('sends deliveries with the same key one after another, even if they were claimed together [BL-017]', () => {
+describe('sends deliveries with the same key one after another, even if they were claimed together', () => {
   let apps: DeliveriesApp[] = [];
 
   const { database } = useApp({

@@ -1,4 +1,4 @@
-// One of the processes of BL-105: starts an application on each database that the test names, and reports the result.
+// One of several processes that migrate at once: starts an application on each database that the test names, and reports the result.
 import 'reflect-metadata';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';

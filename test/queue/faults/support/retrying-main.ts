@@ -1,4 +1,4 @@
-// The application of BL-121: retries its start until it succeeds, records and sends on the host's and the workers' connections, and shuts
+// An application that loses its connections: retries its start until it succeeds, records and sends on the host's and the workers' connections, and shuts
 // down gracefully. It exits on unhandled rejections and errors.
 import 'reflect-metadata';
 import { Module } from '@nestjs/common';

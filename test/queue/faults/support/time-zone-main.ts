@@ -1,4 +1,4 @@
-// One of the two applications of BL-111. The parent decides when to record and when a held send ends.
+// One of the two applications in different time zones. The parent decides when to record and when a held send ends.
 import 'reflect-metadata';
 import { DeliveryChannel, retry, succeeded, type ChannelHandler, type Delivery, type Outcome } from 'nest-deliveries';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-// Rules about who goes first. See "Fair shares" and "Turns" in docs/reference/guarantees.md.
+// Rules about who goes first. See "Fair shares" in docs/reference/guarantees.md.
 import type { Rule } from './judge';
 import { type Job, type Lane, type Ledger, queueOf } from './ledger';
 

@@ -247,5 +247,5 @@ export function isRecordedBefore(first: Job, second: Job): boolean {
 /** After three crashes, a job only runs while its process runs nothing else. */
 export const isSuspect = (job: Job): boolean => job.crashes >= 3 && job.state !== 'done';
 
-/** The queue of a job, as in "Turns" in docs/reference/guarantees.md. */
+/** The queue of a job, as in "Fair shares" in docs/reference/guarantees.md. */
 export const queueOf = (job: Job): string => job.key ?? `${job.tenant ?? ''} ${job.priority ?? ''}`.trim();

@@ -1,3 +1,15 @@
+// A table of receivers has real limits, random refusals, a quota, limits for one mailbox, domain or event type, and
+// pairs of those. Each row is played with and without learning, and must meet its bounds. CI plays a few rows.
+// `TEST_LONG=1 npx jest throttling-table.long` plays each for a relay and an endpoint with one and three processes, and
+// compares real limits with 1.5.0.
+//
+// Each case is played with two seeds. If one misses a bound, the median of nine seeds must meet it. No seed may take
+// more than three times the bound. `TEST_SEED=101` starts the throttling tests at another seed.
+//
+// The worst seeds come from three limits of learned rates. An endpoint that has accepted nothing yet is held, and its
+// probes may take the event type that it refuses. A domain that was refused once can fall under another domain's rate.
+// And each process sees only its own part of what a relay accepts, so several of them find out late that slowing down
+// is futile.
 import type { Simulator } from '../simulator';
 import type { Crowd, Limit, ReceiverPlan, ThrottlingReport } from './plan';
 import { bucket } from './plans';

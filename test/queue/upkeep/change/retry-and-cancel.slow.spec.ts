@@ -55,7 +55,7 @@ const audit = (id: string): Promise<Record<string, unknown>[]> =>
 describe('retry', () => {
   const mail = (): ScriptedChannel => scriptedChannel({ name: 'mail', maxAge: '1d' });
 
-  it('makes a failed delivery due now, resets its age, backoff and crashes, and is recorded in the same transaction [ORDER-4, OPS-3]', async () => {
+  it('makes a failed delivery due now, resets its age, backoff and crashes, and is recorded in the same transaction', async () => {
     const channel = mail();
     await startWith(channel, { run: [] });
     const deadline = new Date(Date.now() + 3_600_000);
@@ -127,7 +127,7 @@ describe('retry', () => {
     await until('it was sent', async () => (await rowOf(database, id)).status === 'succeeded');
   });
 
-  it('revives a cancelled delivery if it has no ordering key and its channel allows it [OPS-2]', async () => {
+  it('revives a cancelled delivery if it has no ordering key and its channel allows it', async () => {
     const revives = mail();
     const final = scriptedChannel({ name: 'final', maxAge: '1d', revivesCancelled: false });
     await startWith([revives, final], { run: [] });
@@ -228,7 +228,7 @@ describe('retry', () => {
 });
 
 describe('cancel', () => {
-  it('ends a pending or failed delivery, and records an event in the same transaction [ORDER-4]', async () => {
+  it('ends a pending or failed delivery, and records an event in the same transaction', async () => {
     const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
     await startWith(channel, { run: [] });
     const [pending, broken] = await enqueue(app, channel, [{}, {}]);
@@ -269,7 +269,7 @@ describe('cancel', () => {
     expect(channel.calls.map(({ id }) => id)).toEqual([head, next]);
   });
 
-  it('drops the outcome of an attempt in flight, and releases the next delivery when its lease ends [OPS-4]', async () => {
+  it('drops the outcome of an attempt in flight, and releases the next delivery when its lease ends', async () => {
     const began = Date.now();
     const channel = scriptedChannel({ name: 'mail', maxAge: '1d', sendTimeout: '20s', lease: '60s' });
     const send = gate();
@@ -505,7 +505,7 @@ describe('purge', () => {
   const countOf = async (): Promise<number> =>
     (await database.query<{ n: number }>('SELECT count(*)::integer AS n FROM deliveries.deliveries'))[0]!.n;
 
-  it('deletes a person’s deliveries of one channel in the caller’s transaction [NEWS-6]', async () => {
+  it('deletes a person’s deliveries of one channel in the caller’s transaction', async () => {
     const mail = scriptedChannel({ name: 'mail', maxAge: '1d' });
     const post = scriptedChannel({ name: 'post', maxAge: '1d' });
     await startWith([mail, post], { run: [] });

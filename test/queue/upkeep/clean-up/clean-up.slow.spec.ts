@@ -44,7 +44,7 @@ const nothing: CleanUpReport = {
   complete: true,
 };
 
-it('deletes succeeded deliveries after exactly 7 days, and failed or cancelled ones after 30 [CLEAN-1]', async () => {
+it('deletes succeeded deliveries after exactly 7 days, and failed or cancelled ones after 30', async () => {
   const { cleaner } = await start([mail()]);
   for (const [status, kept] of [
     ['succeeded', 7],

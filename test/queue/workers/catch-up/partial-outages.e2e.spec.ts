@@ -27,7 +27,7 @@ async function startHere(args: string[]) {
   return application;
 }
 
-it('the backlog of one tenant follows its first retry, and a rollback sends that of another [SEND-13]', async () => {
+it('the backlog of one tenant follows its first retry, and a rollback sends that of another', async () => {
   const down = new Set(['acme', 'globex']);
   const receiver = fixture.keep(await startTestReceiver());
   receiver.answer(({ body }) => (down.has(body.toString()) ? 503 : 204));

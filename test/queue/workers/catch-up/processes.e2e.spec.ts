@@ -41,7 +41,7 @@ const awaitRetries = (count: number, attempts = 1) =>
     90_000,
   );
 
-it('after an outage and one success, two processes send all waiting emails, jobs and deliveries once [SEND-13]', async () => {
+it('after an outage and one success, two processes send all waiting emails, jobs and deliveries once', async () => {
   const { state, relay, args } = await startReceivers();
   const child = await startToday(program, args);
   fixture.onCleanup(child.stop);

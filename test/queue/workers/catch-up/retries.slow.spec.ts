@@ -177,7 +177,7 @@ describe('the number of an attempt', () => {
   });
 });
 
-it('a postponement, a delay and a retry from before the outage keep their times [SEND-13]', async () => {
+it('a postponement, a delay and a retry from before the outage keep their times', async () => {
   const notBefore = (number: number) => (number === 3 ? new Date(Date.now() + 900_000) : null);
   const app = await start({ notBefore });
   await fail(app, [0]);
@@ -367,7 +367,7 @@ it.each<[string, Partial<DeliveryHandlerOptions<number>>]>([
   ['no further option', {}],
   ['priorities', { priority: (number) => 1 + number }],
   ['ordering keys', { orderingKey: String }],
-])('a late success frees the retries with its error, in a handler with %s [SEND-13]', async (_, options) => {
+])('a late success frees the retries with its error, in a handler with %s', async (_, options) => {
   const app = await start(options);
   answer = (number) => retry(number < 4 ? 503 : 500);
   await fail(app, range(6));

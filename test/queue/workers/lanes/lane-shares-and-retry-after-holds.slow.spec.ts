@@ -112,7 +112,7 @@ test('lanes take turns, so a long queue in one doesn’t delay the others', asyn
   expect(Math.max(...firsts)).toBeLessThan(Math.min(...lasts));
 });
 
-test('deliveries with a lane, a key, both or neither can share a channel [ORDER-3]', async () => {
+test('deliveries with a lane, a key, both or neither can share a channel', async () => {
   const channel = hooks();
   const app = await start(channel);
   const drafts = [{}, { lane: 'a' }, { orderingKey: 'k' }, { orderingKey: 'k', lane: 'a' }] as const;

@@ -8,7 +8,7 @@ import { startReceiver } from '../../../support/servers/raw-receiver';
 import { startDeliveriesApp } from '../../../support/deliveries-app';
 import { createTestDatabase } from '../../../support/test-database';
 
-// BL-028: a failure whose text PostgreSQL rejects (NUL, half a surrogate pair) can never be stored.
+// This must not happen: a failure whose text PostgreSQL rejects (NUL, half a surrogate pair) can never be stored.
 
 const response = (status: string, body: Buffer, more = ''): Buffer =>
   Buffer.concat([
@@ -26,7 +26,7 @@ const answers: [says: Buffer, status: string, error: string][] = [
   [response('422 Unprocessable \xdf', Buffer.from('\0')), 'failed', '422'],
 ];
 
-it('stores only the status code of a failed attempt, and no text from the receiver [BL-028, REC-5]', async () => {
+it('stores only the status code of a failed attempt, and no text from the receiver', async () => {
   const database = await createTestDatabase();
   const receiver = await startReceiver(({ socket, received }) => {
     const index = Number(/^POST \/(\d+) /.exec(received)![1]);

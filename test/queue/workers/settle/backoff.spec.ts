@@ -4,7 +4,7 @@ import { backoff } from '../../../../libs/queue/src/workers/settle/decide-settle
 const bounds = { first: 10_000, max: 3_600_000 };
 const chance = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
-test('stays between a tenth of the first bound and a bound that doubles up to its maximum [SEND-9]', () => {
+test('stays between a tenth of the first bound and a bound that doubles up to its maximum', () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 100_000 }), chance, (attempt, random) => {
       const wait = backoff(attempt, bounds, random);
@@ -15,7 +15,7 @@ test('stays between a tenth of the first bound and a bound that doubles up to it
   );
 });
 
-test('is random, with an even distribution between minimum and bound [SEND-9]', () => {
+test('is random, with an even distribution between minimum and bound', () => {
   expect(backoff(1, bounds, 0)).toBe(1_000);
   expect(backoff(1, bounds, 0.5)).toBe(5_500);
   expect(backoff(1, bounds, 1)).toBe(10_000);

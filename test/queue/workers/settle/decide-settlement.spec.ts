@@ -18,7 +18,7 @@ const ages: SettlementAges = { now, sinceAccepted: 60_000, untilDeadline: undefi
 const chance = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 const attempts = fc.integer({ min: 1, max: 50 });
 
-test('a success, a skip and a permanent failure end the delivery [SEND-11]', () => {
+test('a success, a skip and a permanent failure end the delivery', () => {
   expect(decideSettlement(succeeded(), 3, ages, limits, 0.5)).toEqual({ status: 'succeeded' });
   expect(decideSettlement(skipped('address_removed'), 1, ages, limits, 0.5)).toEqual({
     status: 'succeeded',
@@ -80,7 +80,7 @@ test('a list of delays limits the number of attempts', () => {
   expect(statuses).toEqual(['pending', 'pending', 'failed']);
 });
 
-test('Retry-After can lengthen the delay, but not shorten it [SEND-10]', () => {
+test('Retry-After can lengthen the delay, but not shorten it', () => {
   fc.assert(
     fc.property(attempts, chance, fc.integer({ min: 0, max: 80_000 }), (attempt, random, seconds) => {
       const plain = decideSettlement(retry(503), attempt, ages, limits, random);
@@ -106,7 +106,7 @@ test('a date is compared with the clock of the database', () => {
   expect(decideSettlement(retry(503, { retryAfter }), 1, later, limits, 0)).toMatchObject({ dueIn: 1_800_000 });
 });
 
-test('fails if the retry would be even a millisecond later than maxAge [SEND-11]', () => {
+test('fails if the retry would be even a millisecond later than maxAge', () => {
   const outcome = retry(503, { retryAfter: 30_000 });
   const edge = { ...ages, sinceAccepted: limits.maxAge - 30_000 };
   expect(decideSettlement(outcome, 1, edge, limits, 0).status).toBe('pending');

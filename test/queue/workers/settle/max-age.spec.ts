@@ -31,7 +31,7 @@ const release = (id: string, and: string): Promise<unknown> =>
 const untilEnded = (ids: readonly string[]): Promise<unknown> =>
   until('all have ended', async () => (await rowsOf(database, ids)).every(({ status }) => status !== 'pending'));
 
-it('fails deliveries older than maxAge or past their deadline without sending them; a manual retry restarts the age [SEND-7]', async () => {
+it('fails deliveries older than maxAge or past their deadline without sending them; a manual retry restarts the age', async () => {
   const channel = scriptedChannel({ name: 'mail', maxAge: '1h' });
   app = await startDeliveriesApp(database.url, [channel.type]);
   const [old, justInTime, retried, retriedLongAgo] = (await enqueue(app, channel, [{}, {}, {}, {}], ahead())) as [
@@ -89,7 +89,7 @@ it('sends a delivery that was scheduled for later than maxAge, and counts its ag
   expect(await counted()).toBeLessThan(60);
 });
 
-it('fails immediately, with the error of the attempt, if a retry would be later than maxAge or the deadline [SEND-11]', async () => {
+it('fails immediately, with the error of the attempt, if a retry would be later than maxAge or the deadline', async () => {
   const channel = scriptedChannel({ name: 'mail', maxAge: '1h', maxAttempts: 3, retry: { first: '10m', max: '10m' } });
   channel.on('busy', () => retry(503, { retryAfter: '600' }));
   app = await startDeliveriesApp(database.url, [channel.type]);

@@ -8,7 +8,7 @@ import { type Receiver, startReceiver } from '../../../support/servers/raw-recei
 import { type DeliveriesApp, startDeliveriesApp } from '../../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
 
-// BL-024: an invalid Retry-After becomes NaN, and the receiver is called again at once.
+// This must not happen: an invalid Retry-After becomes NaN, and the receiver is called again at once.
 
 /** Without a valid Retry-After, the first delay is between a tenth of this and all of it. In ms; polls run every 50 ms. */
 const first = 2_000;
@@ -107,7 +107,7 @@ async function refused(): Promise<string[]> {
 const untilAllArrived = (ids: readonly string[]): Promise<unknown> =>
   until('all have arrived', async () => (await rowsOf(database, ids)).every(({ status }) => status === 'succeeded'));
 
-it('waits until the date in Retry-After, in all three date formats, even if the local clock is an hour fast [BL-024]', async () => {
+it('waits until the date in Retry-After, in all three date formats, even if the local clock is an hour fast', async () => {
   await start({ first: 100, max: 5_000 });
   const dates: number[] = [];
   asked = Object.values(dateForms).map((form, n) => () => {
@@ -130,7 +130,7 @@ it('waits until the date in Retry-After, in all three date formats, even if the 
   expect(called.map((times) => times.length)).toEqual([2, 2, 2]);
 });
 
-it('uses its own backoff if Retry-After is missing or invalid [BL-024, SEND-10]', async () => {
+it('uses its own backoff if Retry-After is missing or invalid', async () => {
   await start({ first, max: 5_000 });
   asked = Object.values(noRequest).map((lines) => () => lines);
   const ids = await refused();
@@ -146,7 +146,7 @@ it('uses its own backoff if Retry-After is missing or invalid [BL-024, SEND-10]'
   }
 });
 
-it('shows operators a next attempt within the bounds of that backoff [BL-024]', async () => {
+it('shows operators a next attempt within the bounds of that backoff', async () => {
   const hour = 3_600_000;
   await start({ first: hour, max: hour });
   asked = Object.values(noRequest).map((lines) => () => lines);

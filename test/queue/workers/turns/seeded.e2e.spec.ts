@@ -11,10 +11,10 @@ async function playWithinBound(_seed: number, plan: Plan): Promise<void> {
 }
 
 // With seed 19, two processes share the seats of a handler.
-it.each(plansOf([19, 104]))('no delivery is overtaken beyond the bound, with seed %i [SEND-12]', playWithinBound);
+it.each(plansOf([19, 104]))('no delivery is overtaken beyond the bound, with seed %i', playWithinBound);
 
 // These add the other options, disturbances, and ways to name tenants and keys.
 longTest.each(plansOf([1, 2, 3, 4, 5, 6, 9, 10, 12]))(
-  'no delivery is overtaken beyond the bound, with seed %i [SEND-12]',
+  'no delivery is overtaken beyond the bound, with seed %i',
   playWithinBound,
 );

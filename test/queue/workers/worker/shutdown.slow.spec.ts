@@ -47,7 +47,7 @@ async function start(
 class Imports {}
 
 it.each(['before', 'after'])(
-  'waits for sends in flight and stores their outcomes, with DeliveriesModule imported %s TypeOrmModule [BL-101]',
+  'waits for sends in flight and stores their outcomes, with DeliveriesModule imported %s TypeOrmModule',
   async (place) => {
     const channel = scriptedChannel(settings);
     const { passed, open } = gate();

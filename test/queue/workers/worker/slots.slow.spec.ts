@@ -103,7 +103,7 @@ it('claims only as many deliveries as it can send immediately', async () => {
   expect(channel.calls).toHaveLength(total);
 });
 
-it('sends in the order in which deliveries became due, without an open transaction [SEND-5]', async () => {
+it('sends in the order in which deliveries became due, without an open transaction', async () => {
   const channel = scriptedChannel({ name: 'mail', maxAge: '1d', workers: 1, concurrency: 1 });
   const held = gate();
   channel.on('held', async () => {

@@ -162,7 +162,7 @@ it('a success ends a countdown that began during its request', async () => {
   expect(await customer.own.endpoint(customer.id)).toMatchObject(working);
 });
 
-it('never disables an endpoint without a warning [HOOK-67]', async () => {
+it('never disables an endpoint without a warning', async () => {
   const { own, id, receiver, publish } = await sender.customer();
   receiver.answer(() => 500);
   await publish();

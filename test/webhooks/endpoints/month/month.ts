@@ -1,3 +1,34 @@
+// A dozen customers, or two dozen in the long run, use webhooks for 35 simulated days, with the real modules,
+// PostgreSQL and HTTP receivers on loopback. A model, written from the guide, says what must arrive where and when,
+// which endpoints are enabled, what state each message has, and which one it waits for.
+//
+// For each customer with a difference, a failure prints the seed, the customer's last steps and the broken rule. The
+// month goes on for the other customers. `MONTH_WITHOUT` leaves out actions whose differences hide others. The database
+// role must be a superuser, to replace the clock.
+//
+// - `month.ts`: The calendar: whose turn it is, and which action they play.
+// - `actions/`: What customers, receivers and the application do, each to the product and to the model. Add an
+//   `Action`, or an `Operation`.
+// - `model/`: The rules for a customer, an endpoint, and a message at an endpoint (`Copy`). Add a rule with `must`.
+// - `comparisons.ts`: What the public API must show after each action. Add a `Comparison`.
+// - `statements/`: What must be so for the first line, a label or a count to be true. Checked daily, and after every
+//   fifth turn. Add the meaning of a new label or line.
+// - `environment/`: The clock, the application, the receivers, and `Traffic`, which reports each request to the model.
+//
+// If product and model differ, the guide decides. Change the model only together with the guide.
+//
+// The clock stands still between steps, in PostgreSQL and in the process. Workers don't run: `Traffic` makes one
+// attempt after another with their code, and attempts overlap only where an action holds back an answer. `Math.random`
+// follows the seed, so a replay has the same delays. Only waits for a rate limit include real time, and can change the
+// order of that endpoint's messages.
+//
+// Workers report the health of receivers by age, which also includes real time. Statements about it may therefore be
+// off by two minutes.
+//
+// So the month doesn't cover how workers share their slots, timeouts, crashes during a request, or whether a rate limit
+// is fully used.
+//
+// The variables `MONTH_SEED`, `MONTH_CUSTOMERS`, `MONTH_HISTORY` and `MONTH_WITHOUT` change a run.
 import type { Action, Turn } from './actions/action';
 import { addEndpoint, endpointActions } from './actions/endpoints';
 import { operations } from './actions/operations';

@@ -124,7 +124,7 @@ const waitingForLocks = async (connections = '%'): Promise<number> => {
 const stateAt = async ({ own }: Tenant, id: string): Promise<string | undefined> =>
   (await own.message(id)).endpoints[0]?.state;
 
-it('the same key sends one message; with other content it is refused, and the transaction stays usable [HOOK-73]', async () => {
+it('the same key sends one message; with other content it is refused, and the transaction stays usable', async () => {
   const { tenant } = await newTenant();
   const key = 'o/paid';
   const id = await publish(tenant, { key });
@@ -145,7 +145,7 @@ it('the same key sends one message; with other content it is refused, and the tr
 it.each([
   ['commits, it is a duplicate', true],
   ['rolls back, it is sent', false],
-])('if an open transaction that used the key %s [HOOK-73]', async (_, commits) => {
+])('if an open transaction that used the key %s', async (_, commits) => {
   const { tenant } = await newTenant();
   const message = { tenant, ...paid, key: 'race' };
   const first = gate();
@@ -214,7 +214,7 @@ it('a body is stored once, and costs little beside it', async () => {
   expect(size!.attempt).toBeLessThan(90);
 });
 
-it('tenants see each attempt, and a message with its body [HOOK-74]', async () => {
+it('tenants see each attempt, and a message with its body', async () => {
   const tenant = await newTenant();
   const { own, endpoint } = tenant;
   receiver.answer(() => 401);
@@ -250,7 +250,7 @@ it('tenants see each attempt, and a message with its body [HOOK-74]', async () =
   });
 });
 
-it('an accepted message can be sent again with the same id, also after its delivery was deleted [HOOK-75]', async () => {
+it('an accepted message can be sent again with the same id, also after its delivery was deleted', async () => {
   const tenant = await newTenant();
   const { own, endpoint } = tenant;
   const id = await publish(tenant.tenant);
@@ -277,7 +277,7 @@ it('an accepted message can be sent again with the same id, also after its deliv
   await expect(own.resend(id, endpoint.id)).rejects.toMatchObject({ code: 'WEBHOOK_STATE' });
 });
 
-it('a failed message that was sent again no longer counts as failed [HOOK-75]', async () => {
+it('a failed message that was sent again no longer counts as failed', async () => {
   const tenant = await newTenant();
   const { own, endpoint } = tenant;
   receiver.answer(() => 410);
@@ -318,27 +318,24 @@ it.each([
   ['a name that no server knows', 'https://unknown.example/', 'not_connected'],
   ['a name with a private address', 'https://internal.example/', 'not_connected'],
   ['a connection that is cut', undefined, 'closed'],
-])(
-  'what prevents a connection looks the same to tenants, and has no duration: %s [HOOK-76]',
-  async (_what, to, reason) => {
-    const tenant = await newTenant();
-    const { own, endpoint } = tenant;
-    if (to === undefined) receiver.answer(() => 'cut');
-    else await own.update(endpoint.id, { url: to });
-    const id = await publish(tenant.tenant);
-    await logged(tenant, 1);
-    const { endpoints } = await until('the attempt is recorded', async () => {
-      const message = await own.message(id);
-      const { nextAttemptAt } = message.endpoints[0]!;
-      return (nextAttemptAt === undefined || nextAttemptAt.getTime() > Date.now() + 1_000) && message;
-    });
-    expect(endpoints).toMatchObject([{ state: 'waiting', nextAttemptAt: expect.any(Date) }]);
-    expect(endpoints[0]!.attempts[0]).toMatchObject({ reason, status: undefined });
-    expect(endpoints[0]!.attempts[0]!.duration === undefined).toBe(reason === 'not_connected');
-    // Its retries would otherwise run during later tests.
-    await own.remove(endpoint.id);
-  },
-);
+])('what prevents a connection looks the same to tenants, and has no duration: %s', async (_what, to, reason) => {
+  const tenant = await newTenant();
+  const { own, endpoint } = tenant;
+  if (to === undefined) receiver.answer(() => 'cut');
+  else await own.update(endpoint.id, { url: to });
+  const id = await publish(tenant.tenant);
+  await logged(tenant, 1);
+  const { endpoints } = await until('the attempt is recorded', async () => {
+    const message = await own.message(id);
+    const { nextAttemptAt } = message.endpoints[0]!;
+    return (nextAttemptAt === undefined || nextAttemptAt.getTime() > Date.now() + 1_000) && message;
+  });
+  expect(endpoints).toMatchObject([{ state: 'waiting', nextAttemptAt: expect.any(Date) }]);
+  expect(endpoints[0]!.attempts[0]).toMatchObject({ reason, status: undefined });
+  expect(endpoints[0]!.attempts[0]!.duration === undefined).toBe(reason === 'not_connected');
+  // Its retries would otherwise run during later tests.
+  await own.remove(endpoint.id);
+});
 
 it('values of custom headers are not sent to another host, and kept ones count towards the limit', async () => {
   const { own } = await newTenant();
@@ -409,7 +406,7 @@ it('a repeated form creates one endpoint and rotates once; another tenant’s id
   expect(requestsOf(messageId)[0]!.headers).toMatchObject({ 'x-key': 'a', 'x-new': 'c' });
 });
 
-it('requests of customers are limited per minute, calls of the application are not [HOOK-77]', async () => {
+it('requests of customers are limited per minute, calls of the application are not', async () => {
   const { tenant, own, endpoint } = await newTenant();
   const limited = webhooks.of(tenant, { limited: true });
   for (let count = 0; count < 10; count += 1) await limited.sendTest(endpoint.id);
@@ -445,7 +442,7 @@ it('an endpoint’s perSecond is read as it was saved', async () => {
   }
 });
 
-it('an endpoint gets no more requests per second than it allows, and waiting is no attempt [HOOK-81]', async () => {
+it('an endpoint gets no more requests per second than it allows, and waiting is no attempt', async () => {
   const tenant = await newTenant();
   const { own, endpoint } = tenant;
   await own.update(endpoint.id, { perSecond: 10 });
@@ -462,7 +459,7 @@ it('an endpoint gets no more requests per second than it allows, and waiting is 
   expect(used!.attempts).toBe(1);
 });
 
-it('every route answers other tenants’ ids like ids that don’t exist, by the same statements and plans [HOOK-69]', async () => {
+it('every route answers other tenants’ ids like ids that don’t exist, by the same statements and plans', async () => {
   const [mine, theirs] = [await newTenant('mallory'), await newTenant()];
   const [message, foreign] = [await publish(mine.tenant), await publish(theirs.tenant)];
   await Promise.all([mine, theirs].map((each) => logged(each, 1)));
@@ -591,7 +588,7 @@ it('the API needs the application’s guards and a tenant, and refuses forms', a
   ).toEqual([403, 403, 200, 415]);
 });
 
-it('clean-up deletes old messages and attempts, but no message that is still being sent [HOOK-78]', async () => {
+it('clean-up deletes old messages and attempts, but no message that is still being sent', async () => {
   const cleaner = app.module.get(DeliveryCleaner);
   const [old, waiting, removed] = [await newTenant(), await newTenant(), await newTenant()];
   for (const { tenant } of [old, waiting, removed]) await publish(tenant);
@@ -622,7 +619,7 @@ it('clean-up deletes old messages and attempts, but no message that is still bei
   expect(orphans).toEqual([]);
 });
 
-it('a forgotten tenant leaves no row, and no other tenant loses one [HOOK-79]', async () => {
+it('a forgotten tenant leaves no row, and no other tenant loses one', async () => {
   const gone = await newTenant('customer-to-forget');
   const stays = await newTenant();
   receiver.answer(() => 410);

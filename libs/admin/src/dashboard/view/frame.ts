@@ -1,3 +1,8 @@
+// Pages are typed functions with an escaping `html` tag. Their style sheet and compiled script are strings, so bundled
+// applications need no files next to their code.
+//
+// The script replaces parts marked `data-live` with those of the same page, loaded again. An error page has the same
+// `heading` part, so an open page never keeps a calm headline while the database is down.
 import { type Asset, asset, renderHtmlDocument, type Html, html, raw, theme } from '../../../../pages/src';
 import { script } from './script.generated';
 import { style } from './style';

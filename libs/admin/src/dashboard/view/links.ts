@@ -1,3 +1,4 @@
+// Links of the dashboard are relative, so that it works behind any path prefix.
 import { conditionNames, type DeliveryConditions, isInstant, type Receiver } from '../../../../operations/src';
 import { handlerChannels, handlersChannel } from '../../../../queue/src';
 

@@ -1,3 +1,5 @@
+// Each further probe of an operation is unlike the failed ones, because the oldest deliveries are often those that can
+// never succeed. It moves to the front of the stored list, so any process can continue the operation.
 import { readFailure } from '../../../../monitoring/src';
 
 /** A delivery that an operation has not changed yet, and that a worker could send now. */

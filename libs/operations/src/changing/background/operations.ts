@@ -1,3 +1,7 @@
+// A change of many deliveries is an operation in the background. It stores their ids when it begins, so its number is
+// exact, stopping it leaves the rest untouched, and the audit trail needs one entry. Any process continues it: the lock
+// on its row is the lease. It changes up to 500 rows per transaction with `SKIP LOCKED`, so it can't deadlock with
+// workers or clean-up.
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { DeliveriesLogger } from '../../../../options/src';

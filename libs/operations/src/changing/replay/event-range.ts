@@ -1,3 +1,6 @@
+// A replay inserts the same incoming deliveries as a subscription, so it needs no handler's code. This file decides
+// which events a handler gets, for the preview and the replay alike. `replay-steps` queues them, in the loop of
+// `OperationRunner`.
 import { incomingOfSql, NamedSql, purgeMark, type SqlRunner, storedName } from '../../../../queue/src';
 import type { ReplaySkips } from './replay';
 

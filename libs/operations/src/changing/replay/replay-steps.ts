@@ -1,3 +1,11 @@
+// A replay stores a position instead of ids. Each step commits its deliveries together with the last event that it
+// read, so a crash neither loses nor repeats any.
+//
+// A replay stays only a little ahead of its handler. Otherwise it would queue all events within seconds, and a stop
+// would come too late.
+//
+// A step holds the lock under which the handler's deliveries are prepared. `purge` takes it too, so either the step
+// sees the purge, or the purge sees the step's deliveries. A step never waits for this lock or for an event.
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { incomingOf, onlyRow, OwnDatabase, Queue, type SqlRunner, WakeUps } from '../../../../queue/src';

@@ -1,3 +1,5 @@
+// A replay is not stored as an operation. An operation changes a stored list of deliveries, whereas a replay creates
+// new ones.
 import type { Duration } from '../../../../options/src';
 import type { CappedCount } from '../../core/views';
 

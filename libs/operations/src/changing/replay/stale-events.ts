@@ -1,3 +1,5 @@
+// Stale events are counted in a second scan. It reads payloads, so it has its own time limit, and can't make the total
+// `capped`.
 import { MAX } from 'uuid';
 import type { HandlerTiming, LocalHandler, LocalSource, SqlRunner } from '../../../../queue/src';
 import { type JudgedEvent, judgeEvents, nextEvents, type EventRange } from './event-range';

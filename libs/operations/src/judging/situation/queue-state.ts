@@ -1,3 +1,5 @@
+// Only a large backlog is shown from a stale reading. Below 10,000 unfinished deliveries, a viewer waits for a fresh
+// one, because a catch-up can end within the life of the cache.
 import { Injectable } from '@nestjs/common';
 import { ChannelRegistry, Obstacles, OwnDatabase, Queue } from '../../../../queue/src';
 import { Cached } from '../../core/cached';

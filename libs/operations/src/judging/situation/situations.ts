@@ -1,3 +1,6 @@
+// The situation is the dashboard's first line, the output of the command `situation` and the gauge
+// `deliveries_situation`, so the three can't disagree. `facts/` reads the tables, `rules/` finds and ranks the problems
+// without I/O, and only `text/` makes sentences.
 import { Injectable } from '@nestjs/common';
 import { codeOf, isUnreachable, RequestTimeoutError, shortageOf } from '../../../../queue/src';
 import { ReceiverNames } from '../../reading/describe/receiver-names';

@@ -1,3 +1,6 @@
+// Lists use an index by channel, status and the time a delivery ended, so a page takes the same time however many
+// deliveries there are. Conditions without an index are checked for 5,000 rows at a time. Counts are exact, unless they
+// take more than a second. Each statement is built from the given conditions and planned for them.
 import { byId, handlerNameSql, isHandlerChannelSql, NamedSql } from '../../../../queue/src';
 import { shownChannelSql } from '../../core/sql/incoming.sql';
 import { waitingChannelsSql, waitingSql } from '../../core/sql/pairs.sql';

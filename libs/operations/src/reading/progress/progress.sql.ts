@@ -1,3 +1,7 @@
+// `eventProgress` stores nothing. A counter would miss cancels, and count a retried failure twice. One statement
+// follows the causes that stories use, and reads each delivery by its primary key. Beside 200,000 other deliveries, and
+// beside a million more, a call reads 4 pages for each delivery of a large event, and 15 for each event that a handler
+// has recorded. `TEST_LONG=1 npx jest operations/progress.long` counts them.
 import { handlerNameSql, isHandlerChannelSql, replacedBySql } from '../../../../queue/src';
 import { shownChannelSql } from '../../core/sql/incoming.sql';
 import { batchFirstsSql, sharedEventsSql } from '../../core/sql/shared-events.sql';

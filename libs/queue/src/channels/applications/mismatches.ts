@@ -1,3 +1,12 @@
+// - A handler misses events: Outside production, it appears at once if two different applications are involved. It also
+//   appears if a handler without `latestOnly` left the API before its worker subscribed. After a subscription, it stays
+//   until a replay has covered the missed events, except with `latestOnly`. If the recording process has ended, the
+//   replay alone ends it.
+// - Two environments: Live processes with different schemas for their own tables run the same handler or channel.
+// - A handler seems to replace another: Within one application, a name has taken the place of another for the same
+//   event, and the abandoned name still has a subscription or pending deliveries. It ends a day after the last process
+//   with that name has stopped.
+// - No process has the handler: Deliveries behind a failure or a retry of their key, or on hold, don't count.
 import { secondMs } from '../../../../utils/src';
 import { handlerChannels, handlerNameOf, preparedOf } from '../../core/delivery/handler-rows';
 import {

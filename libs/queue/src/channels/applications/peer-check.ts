@@ -1,3 +1,11 @@
+// Before each report, `peer-check` compares the process with the others, in the same transaction:
+//
+// - `newcomers` refuses an application and schema that have never started, or never sent, if they add a conflict with
+//   the reports of the last day. The table `delivery_applications` remembers those that have. The check runs before the
+//   application's hooks, so that nothing is recorded. It runs again with the first report, under a lock, so that only
+//   one of two simultaneous newcomers starts. A running process is never refused.
+// - Outside production, it fills the `Standby` with what live production processes run. Claims, recorded leases,
+//   preparation, schedules and clean-up ask it, and the report says that the process doesn't run that work.
 import { DeliveriesLogger } from '../../../../options/src';
 import type { SqlRunner } from '../../database/connections/named-sql';
 import type { ChannelRegistry } from '../registry/channel-registry';

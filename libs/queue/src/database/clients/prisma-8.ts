@@ -1,3 +1,6 @@
+// Prisma 8 returns only the columns that a statement declares, so code that reads a result passes `columns` to `query`.
+// It also rejects a statement that has run if the transaction ends first, which the adapter reports as
+// `dropsLateResults`.
 import { types } from 'node:util';
 import { type ClientAdapter, hasMethod } from './adapter';
 import { behindProxy, type Gate, interceptCalls, watchedHandle, withWatchedCallback, wrapProperties } from './watch';

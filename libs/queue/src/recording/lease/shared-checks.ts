@@ -1,3 +1,13 @@
+// `closed_handlers` is the dearest part of `record_leased`. So an event skips it if each of its handlers was found open
+// less than 50 ms ago. The event then takes the time of that check as its own, and invariant 3 holds as before.
+//
+// - Only the check of a committed event is shared. It ran in `READ COMMITTED`, and has seen no change that was rolled
+//   back.
+// - It counts only in the database that answered it. `record_leased` returns a hash of the database's name and its
+//   server's start, and checks again unless it gets the same one back.
+// - A hold by this process ends the sharing for that handler.
+// - Subscriptions, the isolation level and the role's rights are checked for each event. `has_subscribers` decides
+//   whether `fan_out` will run, and notes that in the setting `deliveries.fans_out`, which forces a full check.
 import type { LaneHolds } from '../../channels/pause/lane-holds';
 import type { DeliveryToLease, LeasedEvent, PauseCheck } from './leased-event';
 import { pauseCheckSharingMs } from './times';

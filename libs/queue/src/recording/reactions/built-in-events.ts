@@ -1,3 +1,14 @@
+// `BuiltInEvents` records the events of other libraries in the same way, such as `webhook_message_failed`. A channel
+// describes those for its failures in `Tuning.failureEvents`.
+//
+// - Only handlers of the package's declaration get one. An application may have its own event of the same type, so the
+//   declaration has a mark, which is also stored with the handler's settings.
+// - This process adds the deliveries of its handlers, and `fan_out` those of subscribers. A failure becomes a
+//   transaction only if the process knows of a handler. The statement then checks the subscriptions again.
+// - Each event has an owner in `delivery_subjects`, by which it is erased. An index on `events` would have to be built
+//   in every database, also where no handler exists.
+// - Their handlers have no `may_have_backlog` without a subscription. An ordinary event of the same handler and key can
+//   overtake one that isn't prepared yet.
 import { Injectable } from '@nestjs/common';
 import { NIL, v7 as uuidv7 } from 'uuid';
 import { KnownHandlers, type Reaction } from '../../channels/registry/known-handlers';
@@ -21,7 +32,7 @@ import {
   recordStoriesSql,
 } from './built-in-events.sql';
 
-/** Records the package's own events, in transactions on its own connections, and only for handlers. See README.md. */
+/** Records the package's own events, in transactions on its own connections, and only for handlers. */
 @Injectable()
 export class BuiltInEvents {
   /** Whether {@link mayReadSubscriptions} has found the rights. A refusal isn't kept, so that a later grant counts. */

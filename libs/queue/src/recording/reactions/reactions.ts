@@ -1,3 +1,23 @@
+// A new statement that sets the status `failed` for handlers must call `Reactions` in its transaction, as the settler
+// and the preparation do.
+//
+// Only a success with a receipt causes `emailSent`. The email library attaches the receipt to the outcome of a
+// transport's acceptance, and its channel notes it on the claim, because the queue rebuilds every outcome. The settler
+// then writes that success like a failure with reactions, and not with the cheaper statement for plain successes. If a
+// late answer turns `no_answer` into a success, `AttemptSeam.correctFailure` calls `runAndRecord`.
+//
+// - Reactions are stored as incoming deliveries. The transaction then runs no code of the application, takes no
+//   connection from its pool, and locks no ordering key. So it needs no fallback like that of `onFailed`, which is
+//   dropped after three errors. If an option of the reaction throws, its own delivery fails, and can be retried.
+// - A reaction always has `may_have_backlog`, so a later event of the same handler and key can't overtake a failure
+//   that isn't prepared yet.
+// - Failures stay in their batch. A batch with such a failure becomes a transaction, so an expired backlog doesn't need
+//   one for each delivery.
+// - A handler's stored settings list its reactions to `gaveUp`, because a process of another application may be the one
+//   that expires its deliveries. They don't list those to `emailSent`, which never run for a failure.
+// - There is no trigger. Every settle of every application would evaluate its condition.
+// - `payload` is null only if the tables can't store it inside the event, as with 200 levels of nesting, or huge
+//   numbers that fill 512 KiB when written out.
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { ChannelRegistry } from '../../channels/registry/channel-registry';
@@ -37,7 +57,7 @@ export interface ReactionCause {
   readonly source?: BuiltInEventSource;
 }
 
-/** Records the events of `gaveUp` and `emailSent`, in the transaction that stores the outcome. See README.md. */
+/** Records the events of `gaveUp` and `emailSent`, in the transaction that stores the outcome. */
 @Injectable()
 export class Reactions {
   constructor(

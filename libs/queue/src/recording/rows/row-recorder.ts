@@ -1,3 +1,8 @@
+// A library can store a row of its own table together with an event, as `EmailQueue.sendMail` stores an email. It
+// describes its table in a `RowKind`, and calls `QueueSeam.recordWithRow`.
+//
+// One statement saves a round trip, and lets callers commit without awaiting the call. A row with a dedupe key is one
+// statement too, which no batch defers. So a repeat writes neither a row nor an event.
 import { v7 as uuidv7 } from 'uuid';
 import { DeliveriesError } from '../../core/errors';
 import type { TransactionHandle } from '../../database/clients/adapter';

@@ -1,3 +1,5 @@
+// The queue has the statement for each change (`change.sql`). This library chooses the rows and the audit entry. A
+// change of one delivery waits for its lock, and may send it before its `notBefore`; a change of many does neither.
 import { byId, unfinished } from '../../core/delivery/row';
 import { endHolds } from '../../channels/pause/lane-holds.sql';
 import { plannedAt } from './send-now.sql';

@@ -1,3 +1,13 @@
+// There is no index on `deliveries (event_id)`. It would be written for each record, claim and settle, but used only
+// once per event.
+//
+// No statement joins a table, also in the triggers. With a short retention, a vacuum often finds a table empty. The
+// planner then expects one row, and finds a walk through any index as cheap as a look-up. So batches delete with `ANY
+// (ARRAY (…))`, look up two-column keys one by one in a `LATERAL` subquery, and end `NOT EXISTS` with `OFFSET 0`.
+// `test/cost/statistics` counts the rows and pages of each step of each plan in that state.
+//
+// `deliveries_abandoned` doesn't contain the ordering key, because the event is kept for 400 days and a key may be an
+// email address. Until they are deleted, the cancelled deliveries show the key; their error kind is `abandoned`.
 import { tenantKeyPrefix } from '../../channels/rates/pace-keys';
 import { abandonedSql } from '../change/change.sql';
 import { unfinished } from '../../core/delivery/row';

@@ -1,3 +1,5 @@
+// The timer's passes skip the walk through all ordering keys for 20 ms per key, and for six hours at most. A key's row
+// stays for a day, so each replica would otherwise read it 144 times. `runOnce()` always walks.
 import { hourMs } from '../../../../utils/src';
 import { onlyRow } from '../../database/connections/only-row';
 import type { SqlRunner } from '../../database/connections/named-sql';

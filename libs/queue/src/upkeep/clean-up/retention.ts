@@ -1,3 +1,4 @@
+// The longest `retention.events` applies to all events, because any application can add a handler and replay any type.
 import { dayMs } from '../../../../utils/src';
 import { type Ending, endings, manual, type Retention } from '../../core/options/retention';
 

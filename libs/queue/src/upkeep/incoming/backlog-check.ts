@@ -1,3 +1,22 @@
+// A claim sees only prepared deliveries, and the keys of a backlog are unknown. So `backlog-check` sends one statement
+// for a handler's claimed deliveries before they start. It sends none if the handler has no subscription and is no
+// reaction, and the process has found no backlog of it.
+//
+// Each delivery has a cut-off: when it fell due, or when the process or drain started, whichever is later. The cut-off
+// doesn't move while the delivery waits, so a stream of events can't delay it for ever.
+//
+// - A newer delivery from before the cut-off, prepared since the claim: Returns the claim. The next claim replaces the
+//   delivery.
+// - A newer delivery that was purged when it was prepared: Skips the delivery as replaced.
+// - A backlog whose first event was committed by the cut-off: Returns the claim, due again in 20 to 500 ms.
+//
+// If all deliveries of the handler would have to wait, the worker also holds its lane. The check compares stored times
+// instead of ordinals, because the clock of the testing kit moves only times.
+//
+// A step passes over event types that no live process runs, so an event can enter its key after a newer one. Each key
+// therefore has its `newest_commit` in `delivery_orderings`, and a step skips what is older. For retried deliveries,
+// and for stored keys of 1.1.0, which lack it, it looks for a newer delivery in `delivery_subjects`, which works only
+// until that one is deleted. If there is one, `cancelOutdatedSql` cancels the older delivery.
 import { BoundedMap } from '../../../../utils/src';
 import type { KnownHandlers, LocalHandler } from '../../channels/registry/known-handlers';
 import { BatchLoader } from '../../database/connections/batch-loader';
@@ -41,7 +60,7 @@ interface BacklogQuery {
   readonly cutOff: number;
 }
 
-/** Keeps a claimed `latestOnly` delivery from starting while an unprepared event may replace it. See README.md. */
+/** Keeps a claimed `latestOnly` delivery from starting while an unprepared event may replace it. */
 export class BacklogCheck {
   /** The loaders that batch the checks. Each handler has one, so that a slow answer delays no other handler. */
   private readonly loaders = new Map<LocalHandler, BatchLoader<BacklogQuery, BacklogRow>>();

@@ -1,3 +1,30 @@
+// A process reports the schedules that it has off, and never moves a cursor that is on. If it runs the handler, it asks
+// this file about once a minute whether such processes have replaced those that had it on. The old workers count as
+// replaced if all of this holds:
+//
+// - Their successors belong to the same application, run the handler, and have the schedule off.
+// - The old workers stopped before the successors started. In a rolling deployment, they had run for 15 minutes by
+//   then, and stopped within 15 more.
+// - The last of them didn't crash. Without shutdown hooks, a successor must start within about 15 minutes of its end.
+//
+// A web server that runs handlers is mistaken for a successor if it is added within 15 minutes of the worker's stop, or
+// if it is the first and comes later.
+//
+// Web servers that had it off beside the workers fail these rules, and look just like the successors. So they are
+// counted. The workers also count as replaced if the last didn't crash, and there is one more process with the schedule
+// off for each of them: both 15 minutes after their end, and now among the processes that have run for 15 minutes. This
+// overrides `doubted_at`. It can't be decided sooner, because a deployment adds web servers for a while too, and the
+// next worker would then skip a tick.
+//
+// The process stores the answer without changing the cursor's version, so it can't make another process lose a move.
+//
+// - `off_at`: Nothing is late. A worker that starts later begins with the next tick. One that had started before only
+//   removes the mark, and catches up.
+// - `doubted_at`: The schedule can't be marked as off until it has ticked 15 minutes later. The rows of processes are
+//   deleted after a day, and this outlasts them.
+//
+// A tick that is too old sets `skipped_at`. `skipped-ticks` clears it after a success. A failed delivery would show it
+// too, but would block an `orderingKey`.
 import { hourMs, secondMs } from '../../../../utils/src';
 import { deploymentOverlapSeconds } from '../../channels/applications/mismatches';
 import type { OffBy } from '../../channels/registry/known-handlers';
@@ -23,8 +50,8 @@ const countRunningAt = (peers: readonly Peer[], time: number): number =>
   peers.filter(({ startedAt, until }) => startedAt <= time && time <= until).length;
 
 /**
- * Decides whether a schedule was switched off everywhere, or its worker is only down. "Switching off" in README.md has
- * the rules.
+ * Decides whether a schedule was switched off everywhere, or its worker is only down. The top of this file has the
+ * rules.
  *
  * @param others the other processes that have run the handler within a day
  * @returns the mark to store, if any

@@ -1,3 +1,22 @@
+// This module records the ticks of handlers with `scheduled(…)`.
+//
+// 1. Each scheduled handler has a row in `delivery_schedules`, its cursor, with the last and the next tick.
+// 2. The `ticker` of each process reads all of its cursors and the database's time in one statement, and sleeps until
+//    the earliest tick.
+// 3. `decide-move` applies the rules for new, changed, paused and missed schedules. `calendar` computes the times.
+// 4. One statement stores the cursors whose version is unchanged, and records their ticks. All processes try this, and
+//    one succeeds.
+// - A tick is an incoming delivery. So it needs no transaction that a frozen process could leave open, and the command
+//   line can record one without the handler's code.
+// - Processes report no event type for a schedule. All ticks share one type, so a subscription or a replay would give a
+//   handler the ticks of others.
+// - `cron` is a direct dependency, although `@nestjs/schedule` brings it too. pnpm and bundlers only resolve what a
+//   package declares. The range is wide, so that applications keep a single copy, but it leaves out the versions of
+//   NestJS 10's time: 3.2 turns 30 February into another day, and 2 counts months from 0.
+// - `cron` never sees a time zone. Inside a repeated hour, it would return 02:30 again. Our ticks don't depend on when
+//   a process asks for them.
+// - The testing kit's clock adds to `clock_ahead`. It moves stored times into the past, which alone would give the same
+//   `at` each day.
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { DeliveriesLogger } from '../../../../options/src';
@@ -44,7 +63,7 @@ const shutdownTimeoutMs = 1_000;
 
 const scheduleText = ({ expression, timeZone }: ScheduleCursor): string => `"${expression}" (${timeZone})`;
 
-/** Records the ticks of this process's scheduled handlers. Without any, it sends no statement. See README.md. */
+/** Records the ticks of this process's scheduled handlers. Without any, it sends no statement. */
 @Injectable()
 export class Ticker {
   private readonly logger = new DeliveriesLogger();

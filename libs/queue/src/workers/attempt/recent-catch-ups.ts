@@ -1,3 +1,6 @@
+// A catch-up keeps a weak receiver busy, which then refuses regular retries too. Their new backoff must not end them,
+// so one that would pass `maxAge` is cut to half of the time that is left. Each process does that for a minute after it
+// has run a moved retry of the channel.
 import { minuteMs } from '../../../../utils/src';
 import { type Claim, databaseNow } from '../../core/delivery/row';
 

@@ -1,3 +1,5 @@
+// Three failures in a row stop a catch-up, and not one. The oldest retries are the likeliest to be bad payloads. A
+// success in this process resumes it, with the retries that have the fewest attempts.
 import type { CatchUpStore } from './catch-up-store';
 import type { Marks } from './marks';
 import { Stops } from './stops';

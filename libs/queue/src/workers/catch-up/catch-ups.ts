@@ -1,3 +1,14 @@
+// A retry waits a random time up to a bound. When its cause seems to have gone, a catch-up cuts that time as short as
+// it could have been drawn. It only changes `due_at`, so it is no further way to start a delivery, and order, rates,
+// holds and pauses need no rule here.
+//
+// 1. `decide-settlement` decides whether a retry may move, and the settle statement stores that in `backoff_due_at` and
+//    `backoff_min_ms`.
+// 2. `catch-ups` begins an `outage-catch-up` when `receiver-reports` stores the end of an outage. It begins a
+//    `success-catch-up` for the tenant and last error of a late success: one after three failures.
+// 3. Each step of a `pass` reads what has become of the retries that it has released, asks `portions` how many may
+//    follow, and releases them with `movable-retries`. All catch-ups of a process take their steps together, and share
+//    the statements.
 import { Injectable } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
 import { BoundedSet, dayMs, minuteMs, secondMs, withTimeout } from '../../../../utils/src';

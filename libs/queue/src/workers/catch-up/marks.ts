@@ -1,3 +1,7 @@
+// A mark keeps a receiver's catch-ups in one process, because each would add a retry to every burst that a rate limit
+// refuses. It is no lock: if two catch up anyway, each releases only what the other hasn't. After a crash, the mark
+// runs out, and the next late success takes over. The first late success of a handler's tenant ignores the mark,
+// because the other process doesn't know of it.
 import { BoundedMap, secondMs } from '../../../../utils/src';
 import type { CatchUpStore } from './catch-up-store';
 

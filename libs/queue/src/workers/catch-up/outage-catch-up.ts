@@ -1,3 +1,5 @@
+// Round n frees only deliveries with fewer than n `early_attempts`. So a bad payload comes early once in its life, and
+// at most four times if other retries succeed beside it. An operator's retry resets the count.
 import { secondMs } from '../../../../utils/src';
 import { CatchUp, type CatchUpParts, type CatchUpReceiver } from './catch-up';
 import { MovableRetries } from './movable-retries';

@@ -1,3 +1,5 @@
+// Repeated stops make a catch-up rest, for up to 17 minutes. Jobs that each wait for something else keep succeeding
+// late, and would otherwise all lose one of the attempts that their handler allows.
 import { secondMs } from '../../../../utils/src';
 
 /** For how long a catch-up ignores successes after each stop in a row. The last entry repeats. */

@@ -1,3 +1,7 @@
+// A late success reads only its tenant's range, but no index has ordering keys by tenant, or a lane's retries by error.
+// So passes share their reads, and a range rests for each row that none of them could use. Behind 10,000 retries that
+// have another cause, a backlog waits 50 seconds longer.
+
 /*
  * No index has a receiver's retries by error, or ordering keys by tenant or lane. So the passes of many receivers would
  * each read the same keys, and each late success could read a whole backlog that has another cause. Instead, passes

@@ -1,3 +1,26 @@
+// A scan visits the groups that have due deliveries in the byte order of their names, and the members of each group in
+// the same way. It visits each member at most once, and doesn't wrap around. A new process starts at the first group
+// and at each group's first member. After a scan, the position among the groups moves to the first of these that
+// exists:
+//
+// 1. The first group that the scan left waiting after the last group that got something.
+// 2. The group after the last one that the scan visited, if it ran out of slots or lookups.
+// 3. The first group, where a new round begins.
+//
+// The position among each group's members moves by the same rules, and the second one also applies if the group ran out
+// of capacity. A group that had no capacity and got nothing keeps its position. A group or member whose first delivery
+// becomes due during a round waits for the next round. Deliveries with and without an ordering key have separate scans
+// and positions, but the same limits. From an ordering key, a scan takes only the head.
+//
+// Another scan follows at once if the round isn't over, or if the last scan claimed something and left deliveries in a
+// member that still has capacity. Otherwise, the end of a send, a wake-up or a poll starts the next one.
+//
+// Slow members queue up. A member joins the slow lane queue if a scan gave it nothing and it still has no capacity,
+// provided that it is slow, or unknown while no spare slot is left. From the time that two members are queued until the
+// queue is empty, each scan is a detour if a queued member has capacity. A detour starts at the first such member,
+// fills at most `min(spare, free − 1)` slots, and leaves the position among the groups as it is. There is no detour
+// while that number is zero. Before the round serves a slow group again, the slow groups whose last turn was earlier
+// join the queue too. If all groups that are left in a round are queued, the round begins again.
 import { type Position, RoundRobinPositions, type ScannedPart } from './round-robin-positions';
 
 /** What a scan did in one member of a group, usually a lane of a tenant; see `ScanLayout`. */

@@ -1,3 +1,13 @@
+// The allocator applies these adjustments to the limits of `ShareRules`, in this order:
+//
+// 1. A handler's `concurrency`, minus its sends in flight, caps the capacity of its group. So do its rate, its seats
+//    and its slow start, which come from `../limits`.
+// 2. A slow member with nothing in flight borrows a slot if more than half of the running sends have already taken 1 s,
+//    and three times as long as its last send. Its `guaranteed` becomes 1, and its capacity at least 1. Up to `free −
+//    reserved − max(0, spare)` members borrow, the waiting ones first, if their groups have capacity.
+// 3. In other channels, a lane's rate caps its capacity and its `guaranteed`.
+// 4. The levels of a handler with a `priority` count as one member, and scans begin at the most urgent level; see
+//    `priorities.ts`.
 import { minuteMs } from '../../../../utils/src';
 import { slowFromMs, waitsForLongerWork } from '../../channels/registry/reserved-capacity';
 import {

@@ -13,7 +13,7 @@ const keepFreePerSlowMember = 2;
 
 /**
  * The arithmetic that divides a channel's slots among groups (usually tenants), and a group's slots among its members
- * (usually lanes). `README.md` has the same formulas, with an example.
+ * (usually lanes). `README.md` has the same formulas.
  *
  * - A group is limited to its share while another has deliveries waiting, and so is a member within its group. A slow
  *   group or member is limited as soon as another one sends.

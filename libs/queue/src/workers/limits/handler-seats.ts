@@ -1,3 +1,6 @@
+// `globalConcurrency` has no counter, but seats that last as long as a lease. So a crash leaves nothing to repair, and
+// the claims' statements stay as they are. The price is one more statement for each attempt, and that a process without
+// a seat claims and returns one delivery at each poll.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DeliveriesLogger } from '../../../../options/src';
 import type { Channel } from '../../channels/registry/channel-registry';

@@ -1,3 +1,7 @@
+// The claim is checked again after the DNS lookup. A slow name server can delay the attempt until the event is
+// cancelled or the lease expires. `OutboundHttp` calls `beforeConnect` after checking the addresses and before
+// connecting. The outbox always checks. Endpoints skip the check in the first 250 ms of an attempt, which saves one of
+// three statements before the request.
 import { type Attempt, failed, type Outcome, retry, succeeded } from '../../../../deliveries/src';
 import type { AttemptOptions, OutboundHttp, OutboundResult } from '../../../../outbound-http/src';
 import type { SignedHeaders, WebhookSigningKey } from '../sign/signing-key';

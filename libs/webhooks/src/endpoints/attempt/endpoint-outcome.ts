@@ -1,3 +1,5 @@
+// A failed test is a cancelled delivery, so that operators and `countFailed` don't count it. Customers see it as
+// failed.
 import { type Outcome, retry } from '../../../../deliveries/src';
 import type { OutboundResult } from '../../../../outbound-http/src';
 import { retryAfterHeaderMs } from '../../../../queue/src';

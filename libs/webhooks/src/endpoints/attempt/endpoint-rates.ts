@@ -1,3 +1,5 @@
+// The log of attempts marks a postponed 429 with the cause `throttled`, and so counts these refusals for all processes.
+// The count has a limit, so that no endpoint can cause endless requests.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Attempt, type Delivery, type Outcome, postponed } from '../../../../deliveries/src';
 import {

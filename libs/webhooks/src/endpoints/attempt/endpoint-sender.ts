@@ -1,3 +1,5 @@
+// Messages to a disabled endpoint fail instead of waiting. Customers see the reason and can send them again by range.
+// Parked rows would be polled again and again, or forgotten.
 import {
   type Attempt,
   cancelled,

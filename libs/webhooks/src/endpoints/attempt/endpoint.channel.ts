@@ -1,3 +1,5 @@
+// Secrets aren't stored with a delivery. A rotation would not apply to pending deliveries, and a leaked secret would
+// stay in use.
 import { Inject, Injectable } from '@nestjs/common';
 import {
   type Attempt,

@@ -1,3 +1,6 @@
+// This file decides an endpoint's label, as one pure function of its newest attempts and its deliveries. Nothing is
+// stored for it. A 500 of one type only counts as a rejection if another type was accepted in between; otherwise it may
+// be an outage.
 import { readFailure } from '../../../../operations/src';
 import { isAccepted } from '../log/attempt-reason';
 import type { WebhookAttempt } from '../message/message-views';

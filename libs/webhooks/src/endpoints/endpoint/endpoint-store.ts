@@ -1,3 +1,4 @@
+// An endpoint's format is inside its seal, with a copy of `metadata`, so the workers' statements read nothing more.
 import { isDeepStrictEqual } from 'node:util';
 import { parseUuid } from '../../../../options/src';
 import { type BuiltInEvents, type LaneControl, NamedSql, type SqlRunner, webhooksChannel } from '../../../../queue/src';

@@ -1,3 +1,5 @@
+// Messages that fail at a disabled endpoint aren't reported. The application has heard that the endpoint is disabled,
+// and each further message would cause an event for ever.
 import { v7 as uuidv7 } from 'uuid';
 import type { PayloadOf } from '../../../../deliveries/src';
 import { type BuiltInEvent, type BuiltInEventSource, byId, webhookErrors } from '../../../../queue/src';

@@ -1,3 +1,8 @@
+// This file has all changes of an endpoint's health, as one pure function. Each repair starts a new version, and
+// results of an older one change nothing: if a request that began before the repair fails, its message is sent again,
+// and the failure doesn't count against the endpoint. A success writes nothing while the endpoint works, so only the
+// process that made two overlapping requests knows which ended first. Across processes, the next attempt corrects a
+// countdown that began in error. Each attempt also checks whether the countdown is over, so no timer is needed.
 import { dayMs } from '../../../../utils/src';
 import type { DisabledReason } from './endpoint-views';
 

@@ -1,3 +1,5 @@
+// With a single signature, a second rotation doesn't prolong the overlap, because the customer already knows when the
+// first secret ends. A call in the overlap's last quarter is the exception, because it comes from a schedule.
 import { randomBytes } from 'node:crypto';
 import { trimAndUnquote } from '../../../../options/src';
 import { WebhookInputError, WebhookStateError } from '../../core/errors';

@@ -1,3 +1,5 @@
+// A format renders the body at each attempt. A stored body per endpoint would multiply the space, and a fix couldn't
+// repair the messages that wait.
 import { testType } from '../catalog/read-catalog';
 import { readStoredContent, type StoredContent } from '../message/envelope';
 import { messageIdOf, timeOfUuid } from '../../core/sign/values';

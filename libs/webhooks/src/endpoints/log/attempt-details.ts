@@ -1,3 +1,6 @@
+// Only failed attempts have details, sealed in their row of the log, so a success costs nothing more and clean-up needs
+// no other table. The exact cause is a column that tenants never get. Response bodies may contain anything, so they
+// need `endpoints.responses`, and outboxes never keep them.
 import type { OutboundResult } from '../../../../outbound-http/src';
 import { SealBrokenError, type WebhookKeyring } from '../../core/seal/keyring';
 import { isAccepted, toTlsProblem } from './attempt-reason';

@@ -1,3 +1,5 @@
+// All pending work is a delivery of the queue. A table of pending work here would be a second queue. Attempts have a
+// separate log, because the queue writes no row for a success, which keeps its settle statement fast for all channels.
 import { type BeforeApplicationShutdown, Injectable } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
 import { Loop, QueueSeam } from '../../../../queue/src';

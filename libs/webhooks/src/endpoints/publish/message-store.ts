@@ -1,3 +1,13 @@
+// A message is stored once, and its deliveries refer to it. A sealed copy in each delivery would take twice the space
+// with three endpoints, in the half-empty pages of the busiest table.
+//
+// The function `webhook_publish` writes messages and deliveries in one statement, so no COMMIT can fall between them.
+// Only the process can decrypt bodies, so if a key is taken, the function writes nothing and returns its message. The
+// process compares, and calls again without the duplicates. One message goes through `webhook_publish_one`, which is
+// cheaper, and leaves taken keys and ordered endpoints to `webhook_publish`.
+//
+// The first delivery of a message has the message's id, so that operators find it by the `webhook-id` that a customer
+// quotes.
 import {
   type CallerTransaction,
   callIn,

@@ -1,3 +1,9 @@
+// `publish` usually takes one round trip. It takes another if the transaction hasn't written anything yet, if a list
+// contains duplicates, or once after the clocks of process and database have drifted apart. Postgres.js takes two for
+// every statement.
+//
+// A repeated key is compared by its data, not by the envelope, whose timestamp differs. `publish` first waits for an
+// open transaction with that key.
 import type { Type } from '@nestjs/common';
 import type { ChannelHandler, DeliveryDraft, DeliveryRecorder, Transaction } from '../../../../deliveries/src';
 import { type CallerTransaction, GuardedStatement, isOpen, NamedSql, type QueueSeam } from '../../../../queue/src';

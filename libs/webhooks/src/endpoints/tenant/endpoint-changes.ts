@@ -1,3 +1,4 @@
+// An id that belongs to another tenant creates an endpoint under a new id. An error would reveal that it exists.
 import { v7 as uuidv7 } from 'uuid';
 import type { Duration } from '../../../../deliveries/src';
 import { dayMs, dropsUnusedSecret } from '../../../../utils/src';

@@ -1,3 +1,6 @@
+// An idempotency key is a row in `webhook_paces`, named by a digest. Its time and the digest give the id of a new
+// endpoint or test, so a repeat finds what the first call made. A secret is sealed with the digest of its call, which
+// lets a repeat show it again without a second copy.
 import { createHash } from 'node:crypto';
 import { v7 as uuidv7 } from 'uuid';
 import { paceKeySql } from '../../../../queue/src';

@@ -1,3 +1,4 @@
+// Each tenant does one thing at a time, so that its flood of requests doesn't delay other customers.
 import type { BuiltInEvents } from '../../../../queue/src';
 import type { KeyedMutex } from '../../../../utils/src';
 import type { CatalogEntry } from '../catalog/read-catalog';

@@ -1,3 +1,6 @@
+// Calls of a customer start from `webhooks.of(tenant)`, whose methods take no tenant. So no caller can forget the
+// condition. Each statement reads the tenant's endpoint first: if it joined attempts and then filtered by tenant, the
+// response time would reveal whether an id exists.
 import { NIL } from 'uuid';
 import type { Duration } from '../../../../deliveries/src';
 import { matchChoice, parseUuid } from '../../../../options/src';

@@ -1,3 +1,5 @@
+// A message whose kind can't be read is stored, not refused. Its sender would repeat the same bytes until it gives up,
+// and a consumer would get them again forever.
 import type { InboxSelection } from '../../../../handlers/src';
 import { propertyOf } from '../../../../queue/src';
 import type { CheckedMessage } from './inbox-message';

@@ -1,3 +1,5 @@
+// The inbox has its own table and connections. Bodies can exceed a delivery's payload, and an answer must not wait for
+// the application's pool. Duplicates are found by receipt, because a repeat may differ in its bytes.
 import { Inject, Injectable, type OnApplicationShutdown, type OnModuleInit } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import type { DeliveriesMetrics, DeliveryCleaner } from '../../../../deliveries/src';

@@ -1,3 +1,10 @@
+// A webhook's body is read before the application's middleware and parsers, and put back for them, so that `@Body()`
+// gets their result. The module's own routes skip the parsers. A reader that finds the stream consumed gets a copy,
+// because it would wait forever. If a parser refuses the body, Express and `@nestjs/platform-node` start the request
+// over without it, and middleware in front of that parser runs twice. Fastify can't start over, so bodies that it would
+// refuse are hidden from it. All three depend on internals of the routers; a route that isn't recognized falls back on
+// `rawBody`. Behind a middleware of `forRoutes` on Express, nothing is read early, because that middleware may answer
+// or time the upload. The module then copies what a parser reads.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { parse } from 'node:querystring';
 import { findBody } from './host-request';

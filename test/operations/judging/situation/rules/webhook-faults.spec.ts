@@ -1,6 +1,3 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { situationKinds } from '../../../../../libs/operations/src/judging/situation/situation';
 import { failing, forReceivers, headlines, leftover, minutesAgo, recovered, type Row, situation, stuck } from './facts';
 
 const broken = { error: 'format_failed' };
@@ -37,14 +34,4 @@ it.each([
   ["a customer's rejections", { stuck: [stuck({ error: '422' })] }, null],
 ])('the harm of %s decides about its alert', (_, facts, harm) => {
   expect(situation(facts)).toMatchObject({ harm, further: [] });
-});
-
-it('the README names the alerts of each kind of finding, or says why it has none', () => {
-  const read = (path: string) => readFileSync(join(__dirname, '../../../../..', path), 'utf8');
-  const section = read('libs/operations/src/judging/situation/README.md').split('## Alerts')[1]!.split('\n## ')[0]!;
-  const rules = read('docs/observability/alert-rules.yml');
-  const alerts = section.match(/Deliveries[A-Z]\w+/g)!;
-
-  expect(situationKinds.filter((kind) => !section.includes(`\`${kind}\``))).toEqual([]);
-  expect(alerts.filter((name) => !rules.includes(`- alert: ${name}\n`))).toEqual([]);
 });

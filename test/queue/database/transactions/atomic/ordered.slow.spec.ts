@@ -97,7 +97,7 @@ async function runTransaction(client: OpenClient, random: Random, name: string):
 }
 
 it.each(Object.entries(openers(require)))(
-  'stores exactly what committed, and numbers each key in commit order, with %s [ORDER-1]',
+  'stores exactly what committed, and numbers each key in commit order, with %s',
   async (name, open) => {
     const committed: Planned[][] = [];
     const runOnConnection = async (connection: number): Promise<void> => {

@@ -1,3 +1,5 @@
+// After a check of the first line has taken too long, the remaining ones get one second each. The line says that the
+// database answers too slowly only if the counts themselves take too long.
 import {
   type Backlog,
   Backlogs,

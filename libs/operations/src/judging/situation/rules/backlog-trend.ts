@@ -1,3 +1,6 @@
+// A backlog gets an end time only from its own evidence. For a handler whose runs take a second or more, and that has
+// had no new work for a minute, the estimate uses the duration of those runs. Otherwise it uses the fall of the
+// channel's backlog in the last ten minutes, provided that this handler's or receiver's own attempts explain it.
 import { minuteMs } from '../../../../../utils/src';
 import type { MinuteFacts } from '../facts/facts';
 import type { Backlog } from '../situation';

@@ -1,3 +1,5 @@
+// A common cause needs evidence. Receivers that fail in the same way are compared with those that succeeded since, not
+// with all known ones. Otherwise idle receivers would hide a DNS outage at night.
 import { dayMs, hourMs } from '../../../../../utils/src';
 import { outageStart } from '../../../core/outage-failures';
 import type { ChannelFacts, FailingFacts, StuckFacts } from '../facts/facts';

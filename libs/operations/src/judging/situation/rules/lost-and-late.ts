@@ -1,3 +1,6 @@
+// Harm decides, and causes explain. This rule asks of each handler only whether work was given up, and how long the
+// oldest has waited. The other rules only add an explanation, so a cause that none of them knows still raises the
+// alert.
 import { causeOf, isRelayError } from '../../../../../monitoring/src';
 import { emailHandlersChannel, everyChannel, hasHandlers, isHold, preparedOf } from '../../../../../queue/src';
 import type { Facts, LostWork, WaitingWork, Work } from '../facts/facts';

@@ -1,3 +1,4 @@
+// A wait counts as planned only with a sign that the handler is at work. The rule for harm still runs afterwards.
 import { type HandlerPlan, longAttemptMs } from '../../../../../monitoring/src';
 import { preparedOf, usedRate } from '../../../../../queue/src';
 import { minuteMs, secondMs } from '../../../../../utils/src';

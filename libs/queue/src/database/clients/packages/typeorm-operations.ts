@@ -1,3 +1,7 @@
+// TypeORM awaits the application's subscribers in the middle of an operation, so the commit can overtake a `save` that
+// already has `tx`. `typeorm-operations` finishes it on another connection if it was called through a package. Programs
+// may compare the package's manager with `tx`, so both stay one object, and the call that directly follows the
+// package's answer counts as the package's.
 import type { DataSource, EntityManager, QueryRunner } from 'typeorm';
 import { queryRunnerOf } from '../typeorm/adapter';
 import { TransactionRequiredError } from '../../../core/errors';
