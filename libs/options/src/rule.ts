@@ -1,9 +1,6 @@
 // Each option is declared once, as a rule with a comment. Its type, default, check and row in the docs are derived from
 // that declaration.
 //
-// The rules use no schema library. One would only replace the walk over the objects. The advice in the errors and the
-// protection of secrets would still be written here.
-//
 // `null` is an error, because it usually comes from a missing configuration value. An unknown option is an error too,
 // and the message names the nearest known one.
 import { closest } from 'fastest-levenshtein';

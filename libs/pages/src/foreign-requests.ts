@@ -1,5 +1,3 @@
-// Reads by other sites are rejected too. The browser hides the answer from such a site, but sends the user's cookies,
-// so the site could keep the database busy. Links still work.
 import { ForbiddenException } from '@nestjs/common';
 import { requestHeader, type IncomingRequest } from './request';
 

@@ -1,5 +1,3 @@
-// The application's decorators are copied to each route, because some guards read metadata only from the class, and
-// others only from the method.
 import { applyDecorators, type Type } from '@nestjs/common';
 import { MetadataScanner } from '@nestjs/core';
 import { ApiParam } from './open-api';

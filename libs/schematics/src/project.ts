@@ -1,5 +1,3 @@
-// `@angular-devkit/schematics` is not imported. It belongs to the Nest CLI, and can't be imported from here with every
-// package manager. So `project.ts` declares the types that we use.
 import { isUtf8 } from 'node:buffer';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';

@@ -1,6 +1,3 @@
-// Access tokens of the sign-in page stay in a cookie, and a middleware turns them into an `Authorization` header. So
-// the application's guards decide about every request, and access ends with the token. A session of the dashboard's own
-// would bypass them.
 import {
   type ArgumentsHost,
   Catch,

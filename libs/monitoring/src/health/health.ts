@@ -1,4 +1,3 @@
-// The health check has a separate connection, so that a slow read of the dashboard doesn't look like an outage.
 import { Injectable, type OnApplicationShutdown } from '@nestjs/common';
 import { currentVersion } from '../../../../migrations';
 import { healthResult } from '../../../options/src';

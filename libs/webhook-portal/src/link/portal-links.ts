@@ -1,7 +1,5 @@
 // The visitor is in the path of a link, encrypted. Browsers block the cookies of embedded pages, and bearer tokens
 // reach neither links nor iframes. Forms behind links need no CSRF token, because other sites don't know the path.
-//
-// A link is cut into four segments, because Fastify rejects path parameters of more than 100 characters.
 import { hourMs } from '../../../utils/src';
 import { SealBrokenError, type WebhookKeyring } from '../../../webhooks/src';
 

@@ -1,4 +1,3 @@
-// Errors that a caller causes are `HttpException`s. Others are plain errors, which Nest logs and answers with 500.
 import { HttpException } from '@nestjs/common';
 import { excerpt } from '../../../options/src';
 

@@ -1,5 +1,3 @@
-// Up to a thousand calls of `waitFor` share one prepared statement, on a connection of the workers. If that fails or
-// takes half a second, a connection for operations repeats the read.
 import { BatchLoader, inOwnContext, type OwnDatabase, type ValuesOf, type WorkerDatabase } from '../../../../queue/src';
 import { withTimeout } from '../../../../utils/src';
 import type { JobStatus } from './job-status';

@@ -33,6 +33,8 @@ export interface Tuning {
   readonly countsCancelled?: boolean;
   /** The errors with which the channel fails or retries a delivery before it has called the receiver. */
   readonly kindsWithoutCall?: ReadonlySet<string>;
+  /** Whether all its ordering keys are those of `subject-keys.ts`, so that a lane's keys are one range of the index. */
+  readonly usesSubjectKeys?: boolean;
   /** The event that is recorded together with the final failure of a delivery, if a handler wants it. */
   readonly failureEvents?: BuiltInEventSource;
   /**

@@ -184,7 +184,7 @@ page AS MATERIALIZED (
 /** Finds the retries among all ordering keys of a channel. */
 export const findKeyRetriesSql = findHeadRetriesSql('true');
 
-/** Finds the retries in the ordering keys of a webhook endpoint, without reading the keys of other endpoints. */
+/** Finds the retries in the subject keys of a lane, without reading the keys of other lanes. */
 export const findSubjectKeyRetriesSql = findHeadRetriesSql(inSubjectKeys('d', '$lane::text'), 'lane');
 
 /** Together, these find the retries in a handler's ordering keys, without reading the keys of other handlers. */

@@ -69,7 +69,7 @@ export class CatchUps implements SendSubscriber {
   ) {
     observer.subscribe(this);
     const store = new CatchUpStore(database, this.shutdownController.signal);
-    this.parts = { store, marks: new Marks(store), sweeps: new Sweeps(store) };
+    this.parts = { store, marks: new Marks(store), sweeps: new Sweeps(store, channels) };
   }
 
   /** Begins to catch up after an outage, in place of the catch-up of its receiver's last outage. */

@@ -3,8 +3,8 @@
 //
 // Retries are read through the indexes of lanes and keys, because a migration can't add an index. Those have no ages,
 // so only each page of 10,000 is sorted by age. A pass also reads the receiver's other deliveries that are due within
-// `retry.max`, and the head of each of its ordering keys. Outside handlers and webhooks, it reads the heads of the
-// whole channel.
+// `retry.max`, and the head of each of its ordering keys. Unless those are a handler's or subject keys, it reads the
+// heads of the whole channel.
 import type { CatchUpParts } from './catch-up';
 import type { Page, Retry, RetryFilter } from './catch-up-store';
 import type { Sweep, SweepReader } from './sweeps';

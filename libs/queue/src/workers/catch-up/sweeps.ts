@@ -1,14 +1,11 @@
-// A late success reads only its tenant's range, but no index has ordering keys by tenant, or a lane's retries by error.
-// So passes share their reads, and a range rests for each row that none of them could use. Behind 10,000 retries that
-// have another cause, a backlog waits 50 seconds longer.
-
 /*
  * No index has a receiver's retries by error, or ordering keys by tenant or lane. So the passes of many receivers would
  * each read the same keys, and each late success could read a whole backlog that has another cause. Instead, passes
  * share their reads, and a range rests for each row that none of them could use.
  */
 import { BoundedMap } from '../../../../utils/src';
-import { webhooksChannel } from '../../core/built-in-channels/webhook-rows';
+import type { ChannelRegistry } from '../../channels/registry/channel-registry';
+import { tuning } from '../../channels/registry/tuning';
 import { handlerChannels } from '../../core/delivery/handler-rows';
 import type { CatchUpStore, Page, PagePosition, RetryFilter } from './catch-up-store';
 import {
@@ -49,7 +46,7 @@ interface IndexRange {
 }
 
 /** Returns the ranges that together have all waiting deliveries that may match a filter. */
-function rangesOf({ channel, lane, tenants }: RetryFilter): IndexRange[] {
+function rangesOf({ channel, lane, tenants }: RetryFilter, usesSubjectKeys: boolean): IndexRange[] {
   const keysOfChannel = { sql: findKeyRetriesSql, name: `keys ${channel}` };
   if (lane === '') return [{ sql: findPlainRetriesSql, name: `plain ${channel}` }, keysOfChannel];
   const unordered = {
@@ -58,7 +55,7 @@ function rangesOf({ channel, lane, tenants }: RetryFilter): IndexRange[] {
   };
   const keysOfLane = (sql: FindRetriesSql, index = 0): IndexRange => ({ sql, name: `${index} ${channel} ${lane}` });
   if (handlerChannels.includes(channel)) return [unordered, ...findHandlerKeyRetriesSql.map(keysOfLane)];
-  return [unordered, channel === webhooksChannel ? keysOfLane(findSubjectKeyRetriesSql) : keysOfChannel];
+  return [unordered, usesSubjectKeys ? keysOfLane(findSubjectKeyRetriesSql) : keysOfChannel];
 }
 
 /** What the sweeps of one range share. Late successes and outages each have their own. */
@@ -131,12 +128,16 @@ export class Sweep {
 export class Sweeps {
   private readonly ranges = new BoundedMap<string, RangeState>(maxRanges);
 
-  constructor(private readonly store: CatchUpStore) {}
+  constructor(
+    private readonly store: CatchUpStore,
+    private readonly channels: ChannelRegistry,
+  ) {}
 
   /** Adds a reader to the next sweep of each range that may have its retries, and returns those sweeps. */
   join(reader: SweepReader): Sweep[] {
     const isByTenant = reader.filter.tenants !== null;
-    return rangesOf(reader.filter).map(({ sql, name }) => {
+    const { usesSubjectKeys = false } = this.channels.get(reader.filter.channel)?.instance[tuning] ?? {};
+    return rangesOf(reader.filter, usesSubjectKeys).map(({ sql, name }) => {
       const key = `${isByTenant} ${name}`;
       const range = this.ranges.get(key) ?? { restsUntil: -Infinity };
       this.ranges.delete(key);

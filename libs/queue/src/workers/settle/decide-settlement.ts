@@ -1,9 +1,6 @@
 // A retry that fails again returns to `backoff_due_at`. A new, longer backoff could pass its `maxAge`, and end it
 // before the attempt that it would have had. For the same reason, a later backoff that would pass `maxAge` is drawn
 // without the doubling that early attempts have caused.
-//
-// Retries with `maxAttempts` don't move. An early attempt that fails would take the place of the last one, which a
-// flapping receiver might have accepted.
 import { milliseconds } from '../../../../options/src';
 import { hourMs, minuteMs } from '../../../../utils/src';
 import { copyDeferredKind, type Outcome, type RetryAfter } from '../../core/delivery/outcome';

@@ -57,6 +57,7 @@ export class EndpointChannel {
     filteredKind: webhookErrors.filtered,
     kindsWithoutCall,
     failureEvents,
+    usesSubjectKeys: true,
     ignoresEvents: true,
   };
   private readonly sender: EndpointSender;
