@@ -1118,7 +1118,7 @@ BEGIN
     IF delivery IS NOT NULL THEN
       -- The recorder has the handler too. Its delivery must not overtake those that wait to be prepared.
       UPDATE "deliveries".deliveries d
-         SET channel = handler.incoming, lane = handler.name, tenant = handler.name, ordering_key = handler.name,
+         SET channel = handler.incoming, dedupe_key = NULL, dedupe_digest = NULL, lane = handler.name, tenant = handler.name, ordering_key = handler.name,
              ordinal = "deliveries".next_incoming_ordinal(), due_at = d.created_at, waiting_since = d.created_at, ready_at = greatest(d.created_at, committed_at)
        WHERE d.id = delivery AND d.created_at >= now();
       IF FOUND THEN

@@ -67,6 +67,7 @@ import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { purgeLookupsStep } from './0075-purge-lookups';
 import { automaticSubscriptionsStep } from './0076-automatic-subscriptions';
+import { orderedDedupeKeysStep } from './0077-ordered-dedupe-keys';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
 import {
   workerFunctionsStep24,
@@ -155,6 +156,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   oldPurgesStep,
   purgeLookupsStep,
   automaticSubscriptionsStep,
+  orderedDedupeKeysStep,
 ];
 
 /** The schema version that this release requires. */

@@ -88,6 +88,7 @@ const frozen: string[] = [
   '74 DeliveriesKeyOldPurges1771027200000 e829429da5587252b8722e5d19927308',
   '75 DeliveriesFindLaterPurges1771113600000 02966c59fa0ec1f0f9e7ab3d2c5895a3',
   '76 DeliveriesSubscribeAutomatically1771200000000 dfe1dff6133dbe632dd6bea0cf00a982',
+  '77 DeliveriesOrderDedupeKeys1771286400000 d5a419abcc9d3b36a45ae5e4fd569203',
 ];
 
 it('no migration has changed, and each is frozen', () => {

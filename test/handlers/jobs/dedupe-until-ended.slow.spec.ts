@@ -279,10 +279,13 @@ describe('with workers that only commits wake', () => {
   });
 });
 
-it('runs a subscribed job that asks for itself once for each request of another application', async () => {
-  const subscribed = eventOf('subscribed');
+it.each([
+  ['subscribed', {}],
+  ['subscribed-ordered', companions.orderingKey],
+])('runs a %s job that asks for itself once for each request of another application', async (name, companion) => {
+  const subscribed = eventOf(name);
   const options = { handlers: { subscribe: true }, imports: [DeliveriesTestingModule] };
-  const worker = await asApplication('worker', () => fixture.start([noting('subscribed')], options));
+  const worker = await asApplication('worker', () => fixture.start([noting(name, companion)], options));
   const api = await fixture.start([], { workers: 0 });
   act = async ({ n }) => void (n < 20 && (await worker.recorder.emit(subscribed({ key: 'a', n: n + 10 }))));
   for (const n of [1, 3]) {

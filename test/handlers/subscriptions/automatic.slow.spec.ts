@@ -311,3 +311,23 @@ describe.each([
     expect(repeats).toHaveLength(1);
   });
 });
+
+it.each(['deleted', 'ended'] as const)(
+  'a subscribed handler with dedupeUntil: %j keeps the order of a key that both applications record',
+  async (dedupeUntil) => {
+    const both = handler({ orderingKey: byAccount, dedupeKey: ({ orderId }) => orderId, dedupeUntil });
+    const worker = await fixture.start('worker', [both], { ...subscribe, workers: 0 });
+    const api = await fixture.start('api', [], { workers: 0 });
+    await record(api, paid('1'));
+    for (const orderId of ['2', '1', '2']) await record(worker, paid(orderId));
+    await record(api, paid('2'), paid('3'));
+    await worker.recorder.transaction(() => worker.recorder.emit([paid('4'), paid('4')]));
+    await worker.module.get(DeliveryDrainer).drain();
+    expect(ran).toEqual(['1', '2', '3', '4']);
+
+    const { deliveries } = await worker.recorder.emit(paid('2'));
+    expect(deliveries).toMatchObject([{ state: dedupeUntil === 'deleted' ? 'duplicate' : 'inserted' }]);
+    await worker.module.get(DeliveryDrainer).drain();
+    expect(ran.slice(4)).toEqual(dedupeUntil === 'deleted' ? [] : ['2']);
+  },
+);

@@ -344,13 +344,15 @@ export const insertDeduped = (schema: string): GuardedStatement =>
 /**
  * The INSERT of {@link insertDeduped}, for the rows in a parameter. Among rows with one key, the lowest id wins.
  *
- * The trigger `fan_out` moves a subscribed handler's delivery to the incoming channel, where its key would be free
- * again. It only moves rows that were created after the transaction began, so these are dated just before that.
+ * The trigger `fan_out` moves a subscribed handler's delivery to the incoming channel, where its dedupe key is free
+ * until it is prepared. Only a delivery with an ordering key needs that, to keep its place. The trigger moves no row
+ * that was created before the transaction began, so the others are dated just before that.
  */
 export const insertDedupedSql = (schema: string, parameter: string, condition: string): string => `
   INSERT INTO ${schema}.deliveries (${dedupedColumns.map(({ name }) => name).join(', ')}, created_at)
   SELECT ${dedupedColumns.map(({ name, toSql }) => toSql(`n.${name}`)).join(', ')},
-         CASE WHEN ${isHandlerChannelSql('n.channel')} THEN now() - interval '1 us' ELSE clock_timestamp() END
+         CASE WHEN ${isHandlerChannelSql('n.channel')} AND n.ordering_key IS NULL THEN now() - interval '1 us'
+              ELSE clock_timestamp() END
     FROM ${recordsetSql(dedupedColumns, parameter)}
    WHERE ${condition}
    ORDER BY n.channel, n.dedupe_key, n.id::uuid
