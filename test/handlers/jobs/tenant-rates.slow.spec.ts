@@ -237,6 +237,26 @@ describe('with workers', () => {
     expect(await database.query('SELECT FROM deliveries.delivery_waitlists')).toEqual([]);
   });
 
+  it('forgets its tenants a day after the option was removed, except where a delivery still waits', async () => {
+    const earlier = await fixture.start([handlerOf(edited, hourly)], noWorkers);
+    await record(earlier, ...editsOf('acme', 4));
+    await sendAll(earlier);
+    await earlier.close();
+    const app = await fixture.start([handlerOf(edited, { name: 'prices', tenant })], noWorkers);
+    const [waiting, cancelled, deleted] = await fixture.rows(`status = 'pending'`);
+    await app.operations.cancel(cancelled!.id, { actor: 'ops' });
+    await database.query('DELETE FROM deliveries.deliveries WHERE id = $1', [deleted!.id]);
+    const listedAfter = async (time: `${number}h`) => {
+      await clockOf(app).advance(time);
+      await app.cleaner.runOnce();
+      return await database.query('SELECT delivery_id FROM deliveries.delivery_waitlists');
+    };
+
+    expect(await listedAfter('5h')).toHaveLength(3);
+    expect(await listedAfter('24h')).toEqual([{ delivery_id: waiting!.id }]);
+    expect(await database.query('SELECT FROM deliveries.webhook_paces')).toEqual([]);
+  });
+
   it('lets a drain wait for the next permits', async () => {
     const app = await fixture.start([handlerOf(edited, { ...hourly, perSecondPerTenant: 5 })], noWorkers);
     await record(app, ...editsOf('acme', 4));

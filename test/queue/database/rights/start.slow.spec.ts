@@ -110,3 +110,12 @@ it('a right that only an unused feature needs is no reason', async () => {
   await fixture.reach(1);
   await start([crm], { imports: queueImports(), run: ['handlers'] });
 });
+
+it.each(['REFERENCES', 'SELECT, INSERT, UPDATE', 'SELECT, DELETE', 'UPDATE, DELETE'])(
+  'a role with only %s on the tables of perSecondPerTenant cleans up',
+  async (rights) => {
+    await database.query(`GRANT ${rights} ON deliveries.webhook_paces, deliveries.delivery_waitlists TO ${role()}`);
+    const { cleaner } = await start([crm], { workers: 0 });
+    expect(await cleaner.runOnce()).toMatchObject({ complete: true });
+  },
+);

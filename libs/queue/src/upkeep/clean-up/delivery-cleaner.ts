@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap, type Type } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
+import { dayMs } from '../../../../utils/src';
 import { ProcessReports } from '../../channels/applications/process-reports';
 import { Retentions } from '../../channels/applications/retentions';
 import { ChannelRegistry } from '../../channels/registry/channel-registry';
@@ -32,8 +33,10 @@ import {
   deleteHistorySql,
   deleteIdleEventsSql,
   deleteIdleTenantsSql,
+  deleteStaleEntriesSql,
   deleteUnreferencedEventsSql,
   emptyPurgedEventsSql,
+  tenantRightsSql,
 } from './clean-up.sql';
 import { EventRetention } from './event-retention';
 import { channelsToClean, type HandlerRetentionRow, handlerRetentionSql } from './handler-retention';
@@ -48,6 +51,8 @@ const batchPauseMs = 50;
 const statementTimeoutMs = 300_000;
 /** The longest delay between the start of the process and its first clean-up pass. */
 const maxFirstPassDelayMs = 30_000;
+/** How long a stale entry of a waitlist stays after it was due. Workers find the lists that have stalled by these. */
+const staleEntryRetentionMs = dayMs;
 
 /**
  * Runs one batch of clean-up work in the transaction of `run`, and returns whether there may be more to do.
@@ -198,9 +203,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     if (this.loop.isStopped || this.handlers.standby.isActive) return false;
     const steps = cleanUpSteps(await this.readChannelRetentions()).map((step) => this.batchForStep(step, tally));
     const builtInBatches = [...steps, ...this.eventBatches(tally), this.deleteHistory, this.restoreLanes];
-    const hasTenantRates = this.handlers.local.some(({ perSecondPerTenant }) => perSecondPerTenant);
-    if (hasTenantRates) builtInBatches.push(deleteIdleTenants);
-    for (const batch of [...builtInBatches, ...this.addedBatches]) {
+    for (const batch of [...builtInBatches, ...(await this.tenantBatches()), ...this.addedBatches]) {
       if (!(await this.repeatUntilDone(batch, signal))) return false;
     }
     // The keys come last, so that a `runOnce` that has joined this pass still gets them checked.
@@ -313,6 +316,25 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
         return nextCursor(deleted);
       }),
     ];
+  }
+
+  /**
+   * Returns the batches that delete the old rows of `perSecondPerTenant`, as far as the role may. They don't depend on
+   * that option, because its rows outlast it.
+   */
+  private async tenantBatches(): Promise<Batch[]> {
+    const rows = await this.database.query<{ rates: boolean; waitlists: boolean }>(
+      'deliveries_tenant_rights',
+      tenantRightsSql(this.queue.schema),
+      [],
+      { mayRepeat: true },
+    );
+    const mayClean = onlyRow(rows);
+    const deleteStaleEntries = oldestFirst(async (run, cursor) => {
+      const values = { retentionMs: staleEntryRetentionMs, limit: batchSize, cursor };
+      return nextCursor(onlyRow<DeletedBatch>(await run(deleteStaleEntriesSql, values)));
+    });
+    return [...(mayClean.rates ? [deleteIdleTenants] : []), ...(mayClean.waitlists ? [deleteStaleEntries] : [])];
   }
 
   /** Deletes a batch of old counts, outages, receivers, operations and streaks of failures. */
