@@ -103,14 +103,12 @@ export class DashboardActions {
     'retry-group': async (form, actor, view) => {
       const conditions = readConditions(form, view);
       const servedAt = await this.stale.servedAt(view);
-      const waiting = await this.countChangeable('send', conditions, servedAt);
-      const failed = await this.countChangeable('retry', conditions, servedAt);
-      if (waiting.count + failed.count === 0) {
-        return { tone: 'plain', text: ['Nothing of this group is left to retry.'] };
-      }
-      if (waiting.count > 0) await this.operations.begin('send', conditions, { actor, asOf: waiting.asOf });
-      if (failed.count > 0) {
-        await this.operations.begin('retry', conditions, { actor, asOf: failed.asOf, restartAgeBehind: true });
+      const sendAsOf = await this.changeableAsOf('send', conditions, servedAt);
+      const retryAsOf = await this.changeableAsOf('retry', conditions, servedAt);
+      if (!sendAsOf && !retryAsOf) return { tone: 'plain', text: ['Nothing of this group is left to retry.'] };
+      if (sendAsOf) await this.operations.begin('send', conditions, { actor, asOf: sendAsOf });
+      if (retryAsOf) {
+        await this.operations.begin('retry', conditions, { actor, asOf: retryAsOf, restartAgeBehind: true });
       }
       return undefined;
     },
@@ -122,21 +120,21 @@ export class DashboardActions {
       const isCancel = readSingleValue(form, 'act') === 'cancel';
       // A ticked row is cancelled in whatever state it is by now, but one that was cancelled since doesn't come back.
       const servedAt = isCancel ? undefined : await this.stale.servedAt(view);
-      let affectedCount = 0;
+      let hasChangeable = false;
       let confirmation: string | undefined;
       for (const kind of isCancel ? (['cancel'] as const) : (['retry', 'send'] as const)) {
-        const { count, asOf } = await this.countChangeable(kind, conditions, servedAt);
-        if (count === 0) continue;
-        affectedCount += count;
+        const asOf = await this.changeableAsOf(kind, conditions, servedAt);
+        if (!asOf) continue;
+        hasChangeable = true;
         const mayAsk = kind !== 'send' && query.has('mayAsk');
         if (mayAsk && expiryWarning(await this.finder.countBehind(kind, conditions))) {
           confirmation = confirmHref(kind, conditions);
         } else await this.operations.begin(kind, conditions, { actor, asOf });
       }
       if (confirmation !== undefined) return { goTo: confirmation };
-      return affectedCount === 0
-        ? { tone: 'warn', text: ['Nothing was done: these deliveries have ended, or are scheduled for later.'] }
-        : undefined;
+      return hasChangeable
+        ? undefined
+        : { tone: 'warn', text: ['Nothing was done: these deliveries have ended, or are scheduled for later.'] };
     },
     'run-now': async (form, actor, view) => {
       const channel = readSingleValue(form, 'channel') || undefined;
@@ -223,14 +221,17 @@ export class DashboardActions {
     },
   };
 
-  /** Counts what an operation can change, and already could when the page was served, with the `asOf` that says so. */
-  private async countChangeable(
+  /**
+   * Returns the `asOf` that limits an operation to what it could already change when the page was served. Returns
+   * undefined if nothing of that is left.
+   */
+  private async changeableAsOf(
     kind: BulkAction,
     conditions: DeliveryConditions,
     servedAt: Date | undefined,
-  ): Promise<{ readonly count: number; readonly asOf: Date }> {
-    const { count, asOf } = await this.finder.count(conditions, { kind, asOf: servedAt ?? 'infinity' });
-    return { count, asOf: servedAt ?? asOf };
+  ): Promise<Date | undefined> {
+    const { exists, asOf } = await this.finder.checkChangeable(conditions, { kind, asOf: servedAt ?? 'infinity' });
+    return exists ? (servedAt ?? asOf) : undefined;
   }
 
   /** Sends the next waiting delivery of one receiver now, and returns a notice with the outcome. */

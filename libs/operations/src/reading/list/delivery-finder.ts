@@ -223,6 +223,19 @@ export class DeliveryFinder {
     }, countTimeoutMs);
   }
 
+  /** Checks whether an operation can change a matching delivery. Unlike a count, it stops at the first one. */
+  async checkChangeable(
+    conditions: DeliveryConditions,
+    purpose: Omit<OperationScope, 'revivable'>,
+  ): Promise<{ readonly exists: boolean; readonly asOf: Date }> {
+    const select = await this.selector(conditions, purpose);
+    return this.database.read(async (run) => {
+      await allowBitmaps(run, conditions);
+      const { capped, asOf } = await countOnce(run, select(), 1);
+      return { exists: capped, asOf };
+    }, countTimeoutMs);
+  }
+
   /**
    * Counts the deliveries that an operation can change by handler and channel. Returns undefined if that takes too
    * long.

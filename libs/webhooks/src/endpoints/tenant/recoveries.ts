@@ -194,16 +194,21 @@ export class Recoveries {
       }));
     const count = async ({ kind, conditions }: RecoveryStep): Promise<number> =>
       (await this.operations.preview(kind, conditions)).count;
+    const nonEmptySteps = new Set<RecoveryStep>();
     let over = spreadOver;
     if (over === undefined || over === null) {
       let total = 0;
-      for (const step of steps) total += await count(step);
+      for (const step of steps) {
+        const found = await count(step);
+        if (found > 0) nonEmptySteps.add(step);
+        total += found;
+      }
       over = defaultSpreadMs(total, endpoint.per_second);
     }
     const ids: string[] = [];
     for (const step of steps) {
-      // Count again, since a waiting message may have failed meanwhile.
-      if ((await count(step)) > 0) {
+      // A step that was empty is counted again, since a waiting message may have failed meanwhile.
+      if (nonEmptySteps.has(step) || (await count(step)) > 0) {
         // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
         const operation = await this.operations.begin(step.kind, step.conditions, { actor: 'tenant', over });
         ids.push(operation.id);
