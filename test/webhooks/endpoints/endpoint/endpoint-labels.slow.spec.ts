@@ -2,6 +2,7 @@ import type { EndpointCondition } from 'nest-deliveries/webhooks';
 import { useApp } from '../../../support/fixture';
 import { until } from '../../../support/until';
 import type { Arrival } from '../../../support/receiver';
+import * as ordered from '../../../support/webhooks/ordered-messages';
 import { type Customer, SenderApp } from '../../../support/webhooks/sender-app';
 
 const { database, keep } = useApp({ database: 'shared' });
@@ -114,6 +115,27 @@ describe('the label of an endpoint', () => {
     customer.receiver.answer(() => 204);
     await send(customer, 'p');
     expect(await conditionOf(customer)).toMatchObject({ label: 'working', rejected: [], waiting: 3 });
+  });
+
+  it('explains a block with a failure only while that is the last attempt of its message', async () => {
+    const customer = await sender.customer({ ordered: true });
+    const { own, id } = customer;
+    const conditionAfter = async (name: string): Promise<EndpointCondition> => {
+      await ordered.publish(sender, customer, name);
+      await sender.tester.drain();
+      await database.query(`UPDATE deliveries.deliveries SET created_at = created_at - interval '2 min'`);
+      return conditionOf(customer);
+    };
+    ordered.reject(customer, 'a1');
+    await ordered.publish(sender, customer, 'a1', 'a2');
+    await sender.tester.drain();
+    expect(await conditionAfter('b1')).toMatchObject({ label: 'blocked', lastFailure: { status: 500 } });
+
+    await own.disable(id);
+    await sender.tester.drain({ until: '2h' });
+    ordered.reject(customer);
+    await own.enable(id);
+    expect(await conditionAfter('b2')).toMatchObject({ label: 'blocked', failed: 1, lastFailure: undefined });
   });
 
   it('follows an outage, a repair and disabling, with the counts', async () => {

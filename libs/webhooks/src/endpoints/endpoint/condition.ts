@@ -41,7 +41,10 @@ export interface EndpointCondition {
   readonly label: EndpointLabel;
   /** When the endpoint was disabled or began to fail or reject, or since when its oldest message has waited. */
   readonly since: Date | undefined;
-  /** The newest failed request. `undefined` while it is `working` or `behind`. */
+  /**
+   * The newest failed request. `undefined` while it is `working` or `behind`, and while it is `blocked` if the message
+   * of that request has had a later attempt.
+   */
   readonly lastFailure: WebhookAttempt | undefined;
   /** The rejected event types, sorted by their number of messages, highest first. */
   readonly rejected: readonly RejectedType[];
@@ -93,6 +96,8 @@ export interface ConditionFacts extends Pick<EndpointCondition, 'lastFailure' | 
   /** Whether it has asked to slow down in the last five minutes. */
   readonly isThrottling?: boolean;
   readonly hasAttempts: boolean;
+  /** Whether the message of `lastFailure` has had a later attempt, so that this failure explains no block. */
+  readonly isFailureOutdated: boolean;
   /** Whether no failed request began after the last accepted one had ended. */
   readonly hasAcceptedLast: boolean;
   /**
@@ -112,7 +117,8 @@ export function deriveCondition(facts: ConditionFacts): EndpointCondition {
   );
   const rejected = [...withErrors, ...limited].toSorted((a, b) => b.messages - a.messages);
   const { label, since } = chooseLabel({ ...facts, requests }, rejected);
-  const lastFailure = label === 'working' || label === 'behind' ? undefined : facts.lastFailure;
+  const isFailureOver = label === 'working' || label === 'behind' || (label === 'blocked' && facts.isFailureOutdated);
+  const lastFailure = isFailureOver ? undefined : facts.lastFailure;
   const delay = label === 'behind' && { delayedBy: explainDelay(facts) };
   const throttling = facts.isThrottling && { throttling: true };
   return { label, since, lastFailure, rejected, waiting, blocked, ...delay, ...throttling, failed, capped };

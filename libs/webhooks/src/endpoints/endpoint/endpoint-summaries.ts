@@ -38,6 +38,10 @@ const recentAttemptsSql = (schema: string): string => `
              FROM (SELECT * FROM newest a
                     WHERE ${isFailedRequestSql}
                     ORDER BY a.started_at DESC LIMIT 1) a) AS last_failure,
+          (SELECT f.started_at < (SELECT max(a.started_at) FROM newest a WHERE a.message_id = f.message_id)
+             FROM (SELECT a.message_id, a.started_at FROM newest a
+                    WHERE ${isFailedRequestSql}
+                    ORDER BY a.started_at DESC LIMIT 1) f) AS is_failure_outdated,
           max(a.started_at + coalesce(a.duration, 0) * interval '1 ms') FILTER (WHERE ${isAcceptedSql})
             >= coalesce(max(a.started_at) FILTER (WHERE ${isFailedRequestSql}), '-infinity') AS has_accepted_last,
           CASE WHEN (SELECT bool_or(${isAcceptedSql}) AND bool_or(a.status > 299) FROM requests a) THEN (
@@ -87,6 +91,7 @@ interface SummaryRow {
   readonly failed_today: number;
   readonly last: AttemptJson | null;
   readonly last_failure: AttemptJson | null;
+  readonly is_failure_outdated: boolean | null;
   readonly has_accepted_last: boolean | null;
   readonly requests: readonly PastRequest[] | null;
   readonly waiting: number;
@@ -136,6 +141,7 @@ export class EndpointSummaries {
         hasAcceptedLast: figures.has_accepted_last === true,
         requests: figures.requests ?? [],
         lastFailure: figures.last_failure ? this.details.toAttemptView(figures.last_failure) : undefined,
+        isFailureOutdated: figures.is_failure_outdated === true,
         waiting: Math.min(figures.waiting, maxCountedMissed),
         failed: Math.min(figures.failed, maxCountedMissed),
         capped: Math.max(figures.waiting, figures.failed) > maxCountedMissed,
