@@ -66,6 +66,7 @@ describe('the label of an endpoint', () => {
     receiver.answer(() => 500);
     await own.sendTest(id);
     await sender.tester.drain();
+    await logged(customer);
     expect(await own.endpoint(id)).toMatchObject({ failingSince: undefined, condition: { label: 'unconfirmed' } });
   });
 
