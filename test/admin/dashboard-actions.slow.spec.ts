@@ -92,7 +92,17 @@ describe('the forms of the dashboard', () => {
     ];
     await app.operations.pause({ channel: '*' }, { actor: 'bob' });
     expect((await theirs.click('Resume')).notice).toBe('Resumed, but nothing is sent while everything is paused.');
-    expect((await mine.click('Resume')).notice).toMatch(/^Nothing was changed/);
+    expect((await mine.click('Resume')).notice).toBe(
+      'The pause had already ended, but nothing is sent while everything is paused.',
+    );
+  });
+
+  it('say that nothing is paused any more if Resume is clicked in an old tab', async () => {
+    await answered('503');
+    await app.operations.pause({ channel: 'partners', lane: 'hooli' }, { actor: 'bob' });
+    const page = await open('receiver?channel=partners&lane=hooli');
+    await app.operations.resume({ channel: 'partners', lane: 'hooli' }, { actor: 'bob' });
+    expect((await page.click('Resume')).notice).toBe('The pause had already ended.');
   });
 
   it('warn instead of saying "Paused" if no such receiver is known', async () => {

@@ -107,11 +107,30 @@ it('names the selection of a result, and shows it only above lists that include 
   await (await open('messages?status=failed&channel=partners&lane=hooli')).click('As fast as possible');
   await site.settle();
   for (const path of ['now', 'messages?channel=partners', 'messages?status=failed&lane=Hooli']) {
-    expect((await open(path)).text).toMatch(/2 deliveries retried\..{0,30}Receiver: Hooli/);
+    expect((await open(path)).text).toMatch(/2 deliveries retried\..{0,45}Receiver: Hooli/);
   }
   for (const path of ['messages?channel=partners&lane=initech', 'failures?channel=letters', 'messages?error=503']) {
     expect((await open(path)).text).not.toContain('deliveries retried');
   }
+});
+
+it('does not present the list of all that matches as the deliveries that an operation has changed', async () => {
+  await send('partners/hooli', 3, 'ok');
+  await send('partners/hooli', 2, '410');
+  site.repairAll();
+  await (await open('messages?status=failed&channel=partners&lane=hooli')).click('As fast as possible');
+  await site.settle();
+  const page = await open('now');
+  expect(page.text).toContain('2 deliveries retried. See what matches now');
+  expect((await page.follow(/^See what matches now$/)).text).toContain('5 deliveries');
+});
+
+it('calls a handler a handler in the filter and in the selection of a result', async () => {
+  await record(site.app.nest, booked({ key: 'a' }));
+  await site.settle();
+  const list = await open('messages?status=failed&channel=handlers&lane=ledger');
+  expect(list.text).toContain('Handler ledger ×');
+  expect((await list.click('As fast as possible')).text).toContain('Handler: ledger');
 });
 
 it('says that a rejection such as 400 does not hold the other deliveries back', async () => {

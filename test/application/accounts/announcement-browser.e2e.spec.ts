@@ -89,7 +89,7 @@ describeInBrowser('an announcement in the dashboard', () => {
     await until('the cancel has ended', async () => (await progressOf(mistaken)).pending === 0, 60_000);
     await page.getByText('1,170 deliveries cancelled.').waitFor();
     await checkLooks(page, 'cancelled');
-    await link('See them').click();
+    await link('See what matches now').click();
     await page.getByRole('heading', { name: '1,200 deliveries' }).waitFor();
     await page.getByText('Filter', { exact: true }).click();
     expect(await page.getByRole('textbox', { name: 'Event id' }).inputValue()).toBe(mistaken.eventId);

@@ -216,7 +216,10 @@ export class DashboardActions {
       const newPause = await this.stale.findPause(view, target);
       if (newPause) return newPause;
       const [endedPause] = await this.operations.resume(target, { actor });
-      if (!endedPause) return { tone: 'plain', text: ['Nothing was changed: it was not paused separately.'] };
+      if (!endedPause) {
+        const ended = 'The pause had already ended';
+        return (await this.warnIfPaused(ended, target)) ?? { tone: 'plain', text: [`${ended}.`] };
+      }
       return (await this.warnIfPaused('Resumed', endedPause)) ?? { tone: 'good', text: ['Resumed.'] };
     },
   };

@@ -5,6 +5,7 @@ import {
   type DeliveryConditions,
   isInstant,
   type Receiver,
+  selectsHandlers,
 } from '../../../../operations/src';
 import { conditionsToQuery, withQuery } from '../view/links';
 import { hiddenInputs, link, type PageContent, type View } from '../view/view';
@@ -21,10 +22,18 @@ export interface Filter {
   readonly error?: { readonly path: string; readonly rule: string };
 }
 
-/** The label of a condition in the filter form and on its chip. */
-export function conditionLabel({ hasOnlyHandlers }: View, name: ConditionName): string {
+/**
+ * The label of a condition in the filter form and on its chip.
+ *
+ * @param conditions the whole selection, whose channel tells whether its lane is a handler
+ */
+export function conditionLabel(
+  { hasOnlyHandlers }: View,
+  name: ConditionName,
+  conditions: DeliveryConditions = {},
+): string {
   // Operators know receivers; lanes are how channels separate them.
-  if (name === 'lane') return hasOnlyHandlers ? 'Handler' : 'Receiver';
+  if (name === 'lane') return hasOnlyHandlers || selectsHandlers(conditions) ? 'Handler' : 'Receiver';
   return name === 'channel' && hasOnlyHandlers ? 'Among' : conditionTexts[name].label;
 }
 

@@ -127,9 +127,10 @@ function filterChips(view: View, { conditions, receiverName }: MessagesFacts): H
       ${filterNames.map((name) => {
         const { [name]: value, ...others } = conditions;
         const text = conditionValue(view, name, value, receiverName);
+        const label = conditionLabel(view, name, conditions);
         return html`<li>
-          <span class="dim">${conditionLabel(view, name)}</span> ${text}
-          <a href="${view.root}${messagesHref(isPair && name === 'handler' ? { ...others, channel: undefined } : others)}" aria-label="Remove the filter ${conditionLabel(view, name)}"
+          <span class="dim">${label}</span> ${text}
+          <a href="${view.root}${messagesHref(isPair && name === 'handler' ? { ...others, channel: undefined } : others)}" aria-label="Remove the filter ${label}"
             >×</a
           >
         </li>`;

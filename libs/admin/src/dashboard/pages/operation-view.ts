@@ -50,7 +50,7 @@ const operationView = (view: View, operation: ShownOperation): Html => {
     <div>
       <p role="status">
         ${view.clock.sentence(operationProgressSentence(view, operation))}
-        ${!isActive(operation) && html`<a href="${view.root}${messagesHref({ ...conditions, status: undefined, state: undefined })}">See them</a>`}
+        ${!isActive(operation) && html`<a href="${view.root}${messagesHref({ ...conditions, status: undefined, state: undefined })}">See what matches now</a>`}
       </p>
       <p><small>${selectionView(view, operation)}</small></p>
       ${
@@ -67,7 +67,7 @@ function selectionView(view: View, { conditions, receiverName }: ShownOperation)
   const given = conditionNames.filter((name) => conditions[name] !== undefined);
   const narrowing = given.filter((name) => name !== 'status' && name !== 'state');
   return (narrowing.length > 0 ? narrowing : given).map((name, nth) => {
-    const label = name !== 'ids' && `${conditionLabel(view, name)}: `;
+    const label = name !== 'ids' && `${conditionLabel(view, name, conditions)}: `;
     return html`${nth > 0 && ' · '}${label}${conditionValue(view, name, conditions[name], receiverName)}`;
   });
 }
