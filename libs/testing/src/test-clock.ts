@@ -1,7 +1,14 @@
 // The clock changes rows, not timers, because PostgreSQL's clock decides when a delivery is due. Fake timers don't
 // affect that clock, and they break the database driver.
 import { InvalidRequestError, milliseconds, type Duration } from '../../deliveries/src';
-import { codeOf, eventDestination, queuedEmailHandler, queuedEmailType, type QueueSeam } from '../../queue/src';
+import {
+  codeOf,
+  eventDestination,
+  NamedSql,
+  queuedEmailHandler,
+  queuedEmailType,
+  type QueueSeam,
+} from '../../queue/src';
 
 /** The queue's database connection, on which the clock runs its transactions. */
 type Database = QueueSeam['database'];
@@ -69,11 +76,12 @@ export class TestClock {
     // A statement can change each row only once, so these updates need a second one.
     const laterUpdates = [
       ...tables.flatMap((table) => this.endDetourSql(table)),
-      this.shiftExpirySql('deliveries', 'destination = $2'),
-      this.shiftExpirySql('events', 'type = $3'),
+      this.shiftExpirySql('deliveries', 'destination = $destination'),
+      this.shiftExpirySql('events', 'type = $type'),
     ];
     const destination = eventDestination(queuedEmailHandler, queuedEmailType);
-    await run(inOneStatement(laterUpdates), [ms, destination, queuedEmailType]);
+    const laterSql = new NamedSql(['ms', 'destination', 'type'], () => inOneStatement(laterUpdates));
+    await run(laterSql, { ms, destination, type: queuedEmailType });
     this.tables = tables;
   }
 
@@ -100,11 +108,11 @@ export class TestClock {
     return [`UPDATE ${this.quotedSchema}."${table}" SET ${moved.join(', ')} WHERE ${isOnDetour.join(' OR ')}`];
   }
 
-  /** Returns an update that subtracts `$1` ms from the `expiresAt` of queued emails, which is in a table's payloads. */
+  /** Returns an update that subtracts `$ms` from the `expiresAt` of queued emails, which is in a table's payloads. */
   private shiftExpirySql(table: string, isQueuedEmail: string): string {
     return `
       UPDATE ${this.quotedSchema}.${table}
-         SET payload = jsonb_set(payload, '{expiresAtMs}', to_jsonb((payload->'expiresAtMs')::numeric - $1::numeric))
+         SET payload = jsonb_set(payload, '{expiresAtMs}', to_jsonb((payload->'expiresAtMs')::numeric - $ms::numeric))
        WHERE ${isQueuedEmail} AND payload ? 'expiresAtMs'`;
   }
 

@@ -57,14 +57,17 @@ SELECT r.channel, nullif(r.lane, '') AS lane, r.since AS "from", r.until, r.erro
     WHERE r.nth <= ${maxExaminedOutages}) left_behind
  ORDER BY r.nth`;
 
+/** An outage as it is cached. Its receiver's name is added for each reader. */
+type UnnamedOutage = Omit<RecentOutage, 'name'>;
+
 /** A row of `recentOutagesSql`. */
-type OutageRow = Omit<RecentOutage, 'name' | 'failures' | 'outcome'> &
+type OutageRow = Omit<UnnamedOutage, 'failures' | 'outcome'> &
   NonNullable<RecentOutage['outcome']> & { readonly isIncomplete: boolean };
 
 /** Reads the outages of the last hour for the overview. */
 @Injectable()
 export class RecentOutages {
-  private readonly cache: Cached<OutageRow[]>;
+  private readonly cache: Cached<UnnamedOutage[]>;
 
   constructor(
     private readonly database: OwnDatabase,
@@ -76,10 +79,15 @@ export class RecentOutages {
   }
 
   async list(): Promise<RecentOutage[]> {
-    const rows = await this.cache.get('', () => this.database.rows<OutageRow>(recentOutagesSql(this.queue.schema), []));
-    const names = await this.names.of(rows);
+    const outages = await this.cache.get('', () => this.read());
+    const names = await this.names.of(outages);
+    return outages.map((outage) => names.named(outage));
+  }
+
+  private async read(): Promise<UnnamedOutage[]> {
+    const rows = await this.database.rows<OutageRow>(recentOutagesSql(this.queue.schema), []);
     return rows.map(({ isIncomplete, isWaiting: waits, cancelled, ...outage }) => ({
-      ...names.named(outage),
+      ...outage,
       failures: outageFailureConditions(outage, 'createdBefore'),
       ...(!isIncomplete && { outcome: { isWaiting: waits, cancelled } }),
     }));

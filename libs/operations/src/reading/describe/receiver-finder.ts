@@ -4,6 +4,7 @@ import {
   ChannelRegistry,
   inOwnContext,
   InvalidRequestError,
+  NamedSql,
   OwnDatabase,
   Queue,
   pendingIndexes,
@@ -17,21 +18,21 @@ const maxComparedReceivers = 1_000;
 const maxReceiversInError = 10;
 
 /**
- * Selects the channels in which a lane has had an attempt, or has deliveries that wait.
- *
- * $1 channel, null for all · $2 lane · $3 the channels whose deliveries are checked
+ * Selects the channels in which a lane has had an attempt, or has deliveries that wait. `$channel` is null for all
+ * channels, and `$checked` lists those whose deliveries are read.
  */
-const channelsOfLaneSql = (schema: string): string => {
+const channelsOfLaneSql = new NamedSql(['channel', 'lane', 'checked'], (schema) => {
   const has = (where: string): string =>
-    `EXISTS (SELECT FROM ${schema}.deliveries d WHERE ${where} AND d.channel = c.name AND d.lane = $2)`;
+    `EXISTS (SELECT FROM ${schema}.deliveries d WHERE ${where} AND d.channel = c.name AND d.lane = $lane)`;
   const waiting = [pendingIndexes.inLane, pendingIndexes.parked, pendingIndexes.ordered].map(({ where }) => where);
   return `
-SELECT r.channel FROM ${schema}.delivery_receivers r WHERE ($1::text IS NULL OR r.channel = $1) AND r.lane = $2
+SELECT r.channel FROM ${schema}.delivery_receivers r
+ WHERE ($channel::text IS NULL OR r.channel = $channel) AND r.lane = $lane
  UNION
-SELECT c.name FROM unnest($3::text[]) AS c (name)
+SELECT c.name FROM unnest($checked::text[]) AS c (name)
  WHERE ${[`d.status = 'failed'`, ...waiting].map(has).join('\n    OR ')}
  ORDER BY 1`;
-};
+});
 
 /** Selects the receivers with the most recent attempts. $1 channels */
 const recentReceiversSql = (schema: string): string => `
@@ -156,10 +157,10 @@ export class ReceiverFinder {
 
   /** Finds the receivers whose lane is this text, or its usual spelling. They are named by their lane. */
   private async findById(channel: string | undefined, input: string): Promise<Receiver[]> {
-    const sql = channelsOfLaneSql(this.queue.schema);
     const checked = channel === undefined ? this.channels.names() : [channel];
     for (const lane of new Set([input, parseUuid(input) ?? cleanPasted(input)])) {
-      const rows = await this.database.rows<{ channel: string }>(sql, [channel ?? null, lane, checked]);
+      const values = { channel: channel ?? null, lane, checked };
+      const rows: { channel: string }[] = await this.database.rows(channelsOfLaneSql, values);
       if (rows.length > 0) return rows.map((row) => ({ channel: row.channel, lane, name: lane }));
     }
     return [];
