@@ -108,7 +108,7 @@ it('a right that only an unused feature needs is no reason', async () => {
   });
   await recorder.emit(orderPaid({ orderId: '1' }));
   await fixture.reach(1);
-  await start([crm], { imports: queueImports(), run: ['handlers'] });
+  await expect(start([crm], { imports: queueImports(), run: ['handlers'] })).resolves.toBeDefined();
 });
 
 it.each(['REFERENCES', 'SELECT, INSERT, UPDATE', 'SELECT, DELETE', 'UPDATE, DELETE'])(
