@@ -217,6 +217,8 @@ export class DeliveriesTester {
       await this.sendAllDue(channel, played, atMost);
     }
     if (Number.isFinite(remainingMs) && remainingMs > 0) await this.clock.advance(remainingMs);
+    // Otherwise a timer would decide whether the test finds its attempts in a log.
+    if (played.length > 0) await this.seam.writeAttemptLogs();
     return played;
   }
 

@@ -213,6 +213,11 @@ export class QueueSeam {
     this.observer.onFlush(write);
   }
 
+  /** Stores the gathered logs and statistics of attempts now, as the end of a drain does. */
+  writeAttemptLogs(): Promise<void> {
+    return this.observer.flush();
+  }
+
   /** Describes a library's channel to operators, in a process that doesn't have it. */
   describeAbsent(channel: string, hooks: OperatorHooks): void {
     this.registry.describeAbsent(channel, hooks);

@@ -66,7 +66,6 @@ describe('the label of an endpoint', () => {
     receiver.answer(() => 500);
     await own.sendTest(id);
     await sender.tester.drain();
-    await logged(customer);
     expect(await own.endpoint(id)).toMatchObject({ failingSince: undefined, condition: { label: 'unconfirmed' } });
   });
 
