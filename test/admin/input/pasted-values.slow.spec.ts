@@ -204,7 +204,9 @@ describe('times', () => {
       await dashboard('messages', span),
       await run(stage, 'list', ...flags),
     ];
-    expect(replies).toMatchObject(replies.map(() => ({ status: 400, text: expect.stringMatching(cause) })));
+    // The dashboard names a field by its label, which begins with a capital.
+    const text = expect.stringMatching(new RegExp(cause, 'i'));
+    expect(replies).toMatchObject(replies.map(() => ({ status: 400, text })));
   });
 
   test('asks for the zone of a time, except in forms', async () => {

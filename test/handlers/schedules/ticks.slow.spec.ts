@@ -330,8 +330,8 @@ it('200 schedules take as many statements as one, and an application without any
     await app.close();
     return counts;
   }
-  // At the start, during some polls, and after a minute.
+  // At the start, during some polls, and after a minute. The start also names `save_schedules` in its check of rights.
   expect(await statementsOf(0)).toEqual([0, 0, 0]);
-  expect(await statementsOf(1)).toEqual([1, 0, 1]);
-  expect(await statementsOf(200)).toEqual([1, 0, 1]);
+  expect(await statementsOf(1)).toEqual([2, 0, 1]);
+  expect(await statementsOf(200)).toEqual([2, 0, 1]);
 });

@@ -53,7 +53,9 @@ export class RunningShop {
   /** Waits until the emails and logout tokens that are due have arrived. */
   async settle(): Promise<void> {
     const dueSql = `
-      SELECT FROM deliveries.deliveries WHERE status = 'pending' AND channel NOT IN ('webhooks', 'handlers', 'email.handlers') LIMIT 1`;
+      SELECT FROM deliveries.deliveries
+       WHERE status = 'pending' AND (channel NOT IN ('webhooks', 'handlers', 'email.handlers') OR lane = 'email-queue')
+       LIMIT 1`;
     await until('all emails and tokens have arrived', async () => (await this.database.query(dueSql)).length === 0);
   }
 
