@@ -166,7 +166,7 @@ describe('an event without deliveries', () => {
   });
 
   it.each([{ run: [] }, { workers: 0 }])('causes one warning in an application with %j', async (options) => {
-    expect(await warnings([type], options)).toEqual([expect.stringMatching(/\(mail\).*import its module here too/)]);
+    expect(await warnings([type], options)).toEqual([expect.stringMatching(/\(mail\).*in another application gets/)]);
   });
 
   it('causes no warning in an application that sends', async () => {

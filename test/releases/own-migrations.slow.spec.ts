@@ -175,7 +175,11 @@ describe('TypeORM', () => {
   });
 });
 
-it("blocks neither health checks nor workers of the last release during a slow migration of the application's", async () => {
+// Health checks use none of these tables. Recording reads `delivery_handlers`, so the changelog asks for 'each'.
+it.each([
+  ['each', []],
+  ['all', ['delivery_handlers', 'delivery_purges', 'delivery_retentions']],
+] as const)("in the mode '%s', a slow migration of the application's keeps %j locked", async (transaction, locked) => {
   const database = await databaseAt(readFixture(lastRelease).rows.schema_migrations!.length);
   const neighbour = await connect(database.url);
   const tables = await database.query<{ name: string }>(
@@ -195,8 +199,7 @@ it("blocks neither health checks nor workers of the last release during a slow m
   const dataSource = await new DataSource({ type: 'postgres', url: database.url, migrations }).initialize();
   afterTest(() => dataSource.destroy());
 
-  await dataSource.runMigrations();
+  await dataSource.runMigrations({ transaction });
 
-  // Only reports and clean-up use that table.
-  expect(blocked).toEqual(['delivery_retentions']);
+  expect(blocked).toEqual(locked);
 });
