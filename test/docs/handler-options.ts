@@ -22,6 +22,7 @@ const validValues: Required<BatchHandlerOptions> = {
   orderingKey: () => null,
   latestOnly: () => null,
   dedupeKey: () => null,
+  dedupeUntil: 'ended',
   delay: '1m',
   notBefore: () => null,
   tenant: () => null,
