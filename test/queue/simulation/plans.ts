@@ -137,7 +137,10 @@ export const plans = {
     ],
   },
 
-  /** The jobs beside the suspect may take an hour, but take three seconds. One of them is always running. */
+  /**
+   * The jobs beside the suspect may take an hour, but take 2.2 s. The latest one always outlasts the first trial of a
+   * second. However the trials fall, the next job waits at most 1.2 s for it, which `noIdleRoom` allows.
+   */
   suspectBesideSteadyJobs: {
     workers: 1,
     webServers: 1,
@@ -145,7 +148,7 @@ export const plans = {
     leavesBacklog: true,
     lanes: [
       { name: 'poison', takesMs: 5, bursts: [{ atMs: 0, count: 1, kills: 3 }] },
-      { name: 'reports', ...longJobs, takesMs: 3_000, bursts: everySecond(28, 40_000) },
+      { name: 'reports', ...longJobs, takesMs: 2_200, bursts: everySecond(28, 40_000) },
     ],
   },
 
