@@ -50,7 +50,11 @@ describe('with batchRetries', () => {
       leavesBacklog: true,
       lanes: [{ ...index, jobsPerCall: 1_000, bursts }],
     });
-    expect(report.lanes.index!.ended).toBe(600);
+    const lastStarts = new Map(report.starts.map(({ job, atMs }) => [job, atMs]));
+    const goodRetries = [...lastStarts].filter(([job, atMs]) => job >= 5 && atMs > report.starts[0]!.atMs);
+    expect(goodRetries).toHaveLength(600);
+    // A simulated call fails for one of its jobs, so a bad payload that shares a call with another ends too.
+    expect(report.lanes.index!.ended).toBeGreaterThanOrEqual(600);
   });
 });
 
