@@ -258,7 +258,7 @@ export class DeliveryInserter {
    */
   private async resolveUntilEnded(tx: CallerTransaction, refused: NewDelivery[]): Promise<NewDelivery[]> {
     // The insert gives a key to the lowest id.
-    const drafts = keyedDraftsJson(refused.toSorted((a, b) => (a.id < b.id ? -1 : 1)));
+    const drafts = keyedDraftsJson(refused.toSorted((a, b) => a.id.localeCompare(b.id, 'en')));
     const held = await tx.query<HeldKey>(this.lockOrFreeKeys, [tx.token, drafts]);
     const holderIds = new Map(held.map((row) => [row.draft_id, row.holder_id]));
     for (const { id, recorded } of refused) {
