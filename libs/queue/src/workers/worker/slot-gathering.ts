@@ -2,8 +2,8 @@
 export const slotGatherTimeoutMs = 10;
 /** From how many slots that free up during the wait, the CPU time of further claims limits a worker more than the wait. */
 const minGatheredSlots = 10;
-/** From which length of the sends the wait leaves a slot idle for only about 2 % of its time. */
-const longSendMs = 250;
+/** From which length of the sends the wait leaves a slot idle for at most about 5 % of its time. */
+const longSendMs = 100;
 /** The weight of the latest send in the mean. */
 const latestWeight = 1 / 16;
 
