@@ -69,6 +69,8 @@ describe('the default parser', () => {
     ['application/json; charset=ISO-8859-1', Buffer.from('{"name":"Zoë"}', 'latin1'), { name: 'Zoë' }],
     ['Application/JSON;Charset="utf-16le"', Buffer.from('\ufeff{"name":"Zoë"}', 'utf16le'), { name: 'Zoë' }],
     ['application/json; charset=utf-16', Buffer.from('\ufeff{"name":"Zoë"}', 'utf16le').swap16(), { name: 'Zoë' }],
+    ['application/json; charset=ISO-8859-1', '{"name":"Zoë"}', { name: 'Zoë' }],
+    ['application/json; charset=us-ascii', '{"name":"Zoë"}', { name: 'Zoë' }],
     ['application/json; charset=none', '{"name":"Zoë"}', { name: 'Zoë' }],
     ['text/plain', '{"name":"Zoë"}', { name: 'Zoë' }],
     ['no type', '{"name":"Zoë"}', { name: 'Zoë' }],

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { parse as parseQuery } from 'node:querystring';
 import { MIMEType, TextDecoder } from 'node:util';
 import { isInteger, parse as parseLossless } from 'lossless-json';
@@ -30,7 +31,9 @@ export function parseBody(
 ): unknown {
   // Clients such as curl declare a form for any body.
   const isJson = !isForm || /^\s*[[{]/.test(body.toString());
-  return isJson ? parseJson(decode(body, charset)) : parseForm(body, charset);
+  if (!isJson) return parseForm(body, charset);
+  // JSON is UTF-8 by its standard, and some clients label it ISO-8859-1 or ASCII, in which any bytes are valid.
+  return parseJson(decode(body, charset === 'windows-1252' && isUtf8(body) ? 'utf-8' : charset));
 }
 
 /** Decodes text, and throws for bytes that are invalid in its charset. */
