@@ -15,6 +15,12 @@ if (given.length === 0 || unknown.length > 0) {
   process.exit(1);
 }
 
+const ungrouped = findLongSpecs().filter((file) => groupOf(file) === undefined);
+if (ungrouped.length > 0) {
+  console.error(`No group runs ${ungrouped.join(', ')}. Add the folder to test/support/long-specs.cjs.`);
+  process.exit(1);
+}
+
 function passes(args, variables = {}) {
   return spawnSync(process.execPath, args, { stdio: 'inherit', env: { ...process.env, ...variables } }).status === 0;
 }

@@ -11,7 +11,7 @@ const hasLongCases = (file) => /from '[./]+support\/long-run'/.test(read(file));
  */
 const pathsByGroup = {
   release: ['package/', 'docs/guide.', 'releases/same-program/', 'releases/large-upgrade.', 'application/demo/demo.'],
-  recording: ['queue/database/', 'queue/startup/', 'queue/races/'],
+  recording: ['queue/database/', 'queue/startup/', 'queue/races/', 'queue/channels/'],
   workers: ['queue/workers/', 'queue/faults/', 'queue/model/'],
   simulation: ['queue/simulation/'],
   throttling: ['queue/simulation/throttling', 'queue/simulation/refusals'],
