@@ -96,6 +96,17 @@ it('shows customer, type, subject and receiver in lists, and body and other endp
   expect(states(message!)).toEqual(atEachEndpoint);
 });
 
+it('refuses the filter customer for webhooks, which would match none, and names the lane', async () => {
+  await endpoint('hooli', 500);
+  await publish('hooli');
+  await sender.tester.drain();
+
+  const { code, stderr } = await npx('retry', '--channel', 'webhooks', '--customer', 'hooli', '--waiting');
+  expect({ code, stderr }).toMatchObject({ code: 2, stderr: expect.stringMatching(/customer.*webhooks.*lane/) });
+  expect(await sender.operations.count({ channel: 'webhooks', lane: 'hooli' })).toMatchObject({ count: 1 });
+  expect(await sender.operations.count({ channel: 'webhooks', customer: 'unknown' })).toMatchObject({ count: 0 });
+});
+
 it('shows the body only to users who may see payloads, and never the URL', async () => {
   await order();
   const get = async (path: string, role: string): Promise<string> =>

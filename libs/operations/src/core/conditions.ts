@@ -163,7 +163,10 @@ export interface DeliveryConditions {
   readonly error?: string;
   /** Where the last error was thrown, as in `attemptRows`; `'none'` if it was not thrown. */
   readonly place?: string;
-  /** A value in the recipient, such as the id of a customer, or the `tenant` of a handler's delivery. */
+  /**
+   * A value in the recipient, such as the id of a customer, or the `tenant` of a handler's delivery. It selects no
+   * webhooks: pass their customer as `lane`.
+   */
   readonly customer?: string;
   /** Ended at or after this instant; for pending deliveries, last attempted then. */
   readonly from?: Date;
@@ -218,7 +221,7 @@ export const conditionTexts: Readonly<Record<keyof DeliveryConditions, Condition
   place: { label: 'Thrown in', description: 'whose last error was thrown here, or none', value: 'place' },
   customer: {
     label: 'Customer',
-    description: 'with this value in their recipient, or as the tenant of their handler',
+    description: 'with this value in their recipient, or as the tenant of their handler. For webhooks, use lane',
     value: 'text',
   },
   from: {

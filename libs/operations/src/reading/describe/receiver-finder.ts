@@ -125,6 +125,11 @@ export class ReceiverFinder {
     return (await this.resolve(channel, input))?.lane;
   }
 
+  /** Whether the channel's own search knows a receiver with this name or customer. */
+  async hasReceiver(channel: string, text: string): Promise<boolean> {
+    return (await this.searchInChannel(channel, text, 1)).some(({ isExact }) => isExact);
+  }
+
   async readName(channel: string, lane: string): Promise<string> {
     return (await this.names.of([{ channel, lane }])).named({ channel, lane }).name;
   }

@@ -2,11 +2,13 @@ import { Injectable } from '@nestjs/common';
 import {
   ChannelRegistry,
   hasHandlers,
+  InvalidRequestError,
   onlyRow,
   OwnDatabase,
   Queue,
   RequestTimeoutError,
   type SqlRunner,
+  webhooksChannel,
 } from '../../../../queue/src';
 import { RevivableChannels } from '../channels/revivable-channels';
 import { ReceiverFinder } from '../describe/receiver-finder';
@@ -103,6 +105,7 @@ export class DeliveryFinder {
   ): Promise<(more?: DeliveryConditions) => Selection> {
     const conditions = input?.customer === undefined ? input : { ...input, customer: numberAsText(input.customer) };
     checkConditions(conditions);
+    await this.refuseCustomerOfWebhooks(conditions);
     const customer = conditions.customer === undefined ? undefined : await this.describeCustomer(conditions.customer);
     const fullPurpose = purpose && {
       ...purpose,
@@ -139,6 +142,16 @@ export class DeliveryFinder {
       await allowBitmaps(run, { customer: value });
       return hasDeliveries(run, this.queue.schema, customer);
     });
+  }
+
+  /** Webhooks show a customer, but no index finds their deliveries by it. So the filter would silently match none. */
+  private async refuseCustomerOfWebhooks({ channel, customer }: DeliveryConditions): Promise<void> {
+    if (channel !== webhooksChannel || customer === undefined) return;
+    if (!(await this.receivers.hasReceiver(channel, customer))) return;
+    throw new InvalidRequestError(
+      'customer',
+      "does not select webhooks. Pass the customer or its endpoint's id as lane",
+    );
   }
 
   private async describeCustomer(value: string): Promise<Customer> {
