@@ -264,7 +264,9 @@ describe('a role without rights on the table', () => {
     await record(app, signedUp());
     expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
     await app.recorder.transaction((tx) => app.operations.purge(tx, 'email.handlers', { recipient: { id: 1 } }));
-    expect(await rightsFindings(app)).toMatchObject([{ status: 'ok' }]);
+    expect(await rightsFindings(app)).toMatchObject([
+      { status: 'ok', text: expect.stringContaining('Another feature may need more') },
+    ]);
   });
 
   it('gets the GRANT from doctor once an application has EmailQueue', async () => {

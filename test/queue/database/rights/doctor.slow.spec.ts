@@ -58,7 +58,9 @@ describe('if the owner has revoked EXECUTE from PUBLIC by default', () => {
     });
     for (const { action } of rights) await database.query(action!);
     await record();
-    expect(await examine(url)).toEqual({ code: 0, rights: [allRights] });
+    // The role still lacks the table of `perSecondPerTenant`, which no handler uses.
+    const rightsSoFar = { ...allRights, text: expect.stringContaining('Another feature may need more') };
+    expect(await examine(url)).toEqual({ code: 0, rights: [rightsSoFar] });
   });
 
   it('the functions for recording are a note if the owner has given them only to another role', async () => {

@@ -191,7 +191,11 @@ export class Doctor {
       ...lacks('inbox', false),
       ...(await checkFunctionRights(this.database, this.schema.name)),
     ];
-    return hasTables ? verdictsOrOk(found, 'The role has all rights.') : found;
+    const allClear =
+      missing.length === 0
+        ? 'The role has all rights.'
+        : 'The role has the rights for what has run here so far. Another feature may need more, which "grants" prints.';
+    return hasTables ? verdictsOrOk(found, allClear) : found;
   }
 
   /** Whether this process has webhooks or a limit for emails, or a handler of any process has a rate limit. */
