@@ -1,7 +1,5 @@
 // Programs of 1.6.0 that are close to one of its corrected faults. Each has the readings that it must keep.
-import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
-import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rootCertificates } from 'node:tls';
 import { TypeOrmModule } from '@nestjs/typeorm';
@@ -15,6 +13,7 @@ import { startTlsServer } from '../../queue/database/hosts/tls-server';
 import { openers } from '../../support/clients/clients';
 import { openPrisma } from '../../support/clients/prisma';
 import type { Hosted } from '../../support/releases/host.child';
+import { runTs } from '../../support/ts-child';
 import { routePrograms } from './kept-routes';
 import { sendingPrograms } from './kept-sending';
 import { emailsAtCommitWith, transactionPrograms } from './kept-transactions';
@@ -270,17 +269,14 @@ export const programs = {
       const server = await startTlsServer();
       keep({ close: () => server.stop() });
       const env = {
-        ...process.env,
+        NODE_OPTIONS: '--use-openssl-ca',
         DATABASE_URL: `${server.url.replace('@', `:${server.password}@`)}?sslmode=verify-full`,
         SSL_CERT_FILE: server.caFile,
         PGSSLROOTCERT: `${server.caFile}.other`,
       };
       writeFileSync(env.PGSSLROOTCERT, rootCertificates[0]!);
-      const bin = resolve(require.resolve('nest-deliveries/commands'), '../bin.ts');
-      const { status } = spawnSync(process.execPath, [...process.execArgv, '--use-openssl-ca', bin, 'migrate'], {
-        env,
-      });
-      return { status };
+      const { code } = await runTs('libs/commands/src/bin.ts', { args: ['migrate'], env });
+      return { status: code };
     },
   },
 
