@@ -65,6 +65,11 @@ const untilRefused = (times: number) => until(`${times} refusals`, async () => (
 const untilStored = (count: number, status = 'succeeded') =>
   until(`${count} have ${status}`, async () => (await countByStatus(database))[status] === count);
 const untilOver = () => until('it is over', () => app.module.get(Obstacles).current.length === 0);
+const untilLeasesExpire = () =>
+  until('the leases have expired', async () => {
+    const valid = await database.query('SELECT FROM deliveries.deliveries WHERE lease_expires_at > now()');
+    return valid.length === 0;
+  });
 const leased = async () =>
   (await database.query('SELECT FROM deliveries.deliveries WHERE claim_token IS NOT NULL')).length;
 
@@ -82,10 +87,7 @@ test('a full disk is logged once, and workers take nothing new until they can st
   expect(taken).toBeLessThan(50);
 
   await app.recorder.emit(orderPaid({ orderId: 'later' }));
-  await until('the leases have expired', async () => {
-    const valid = await database.query('SELECT FROM deliveries.deliveries WHERE lease_expires_at > now()');
-    return valid.length === 0;
-  });
+  await untilLeasesExpire();
   await untilRefused((await refusals()) + 3);
   expect([await leased(), runs.length]).toEqual([taken, taken]);
   expect(lines).toEqual([diskFull]);
@@ -100,6 +102,30 @@ test('a full disk is logged once, and workers take nothing new until they can st
   await untilOver();
   expect(runs).toHaveLength(101);
   expect(lines).toEqual([diskFull, 'PostgreSQL has disk space again. Workers continue.']);
+}, 60_000);
+
+test('a shortage that ends between the tries of two outcomes repeats neither delivery', async () => {
+  await start(shortLease);
+  await refuse('53100');
+  await record(app, ...orders(2));
+  await untilRefused(4);
+  await untilLeasesExpire();
+
+  // The last refusal is that of the first outcome that is tried alone.
+  await database.query(`
+    DROP FUNCTION refuse CASCADE;
+    CREATE SEQUENCE single_tries;
+    CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$
+      DECLARE outcomes int := (SELECT count(*) FROM written WHERE status <> 'pending');
+      BEGIN
+        IF outcomes = 0 THEN RETURN NULL; END IF;
+        IF outcomes = 1 AND nextval('public.single_tries') > 1 THEN RETURN NULL; END IF;
+        RAISE 'refused' USING ERRCODE = '53100';
+      END $$;
+    CREATE TRIGGER refuse AFTER UPDATE ON deliveries.deliveries REFERENCING NEW TABLE AS written
+      FOR EACH STATEMENT EXECUTE FUNCTION refuse()`);
+  await untilStored(2);
+  expect(runs).toHaveLength(2);
 }, 60_000);
 
 test('an idle handler gets no recorded lease while the outcomes of others cannot be stored', async () => {

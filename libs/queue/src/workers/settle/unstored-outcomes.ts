@@ -67,7 +67,9 @@ export class UnstoredOutcomes<Entry extends UnstoredEntry> {
     let delayMs = firstRetryDelayMs;
     while (this.entries.size > 0) {
       await sleep(delayMs * (0.5 + Math.random() / 2), undefined, { ref: false });
-      await this.writeRound();
+      // If a round has stored anything, the shortage may have ended after it refused the rest.
+      let hasStored = true;
+      while (hasStored) hasStored = await this.writeRound();
       const wasHolding = this.suspendsWorkers;
       this.suspendsWorkers = this.areTooMany();
       if (wasHolding && !this.suspendsWorkers) this.onRelease?.();
@@ -79,16 +81,21 @@ export class UnstoredOutcomes<Entry extends UnstoredEntry> {
   /**
    * Tries to write all refused outcomes together, and then one by one. It stops when two in a row are refused, because
    * each refusal costs the server a new connection.
+   *
+   * @returns whether it has stored one of those that it tried one by one
    */
-  private async writeRound(): Promise<void> {
+  private async writeRound(): Promise<boolean> {
     const withoutHook = [...this.entries].filter(({ outcome }) => !outcome.withHook);
     if (withoutHook.length > 1) await this.tryToWrite(withoutHook);
+    let hasStored = false;
     let refusals = 0;
     for (const entry of Array.from(this.entries)) {
       const isDone = await this.tryToWrite([entry]);
+      hasStored ||= isDone;
       refusals = isDone ? 0 : refusals + 1;
-      if (refusals === 2) return;
+      if (refusals === 2) break;
     }
+    return hasStored;
   }
 
   /**
