@@ -56,6 +56,24 @@ describe('with a relay', () => {
     expect([relay.received('ada@example.com').length, pausesLogged()]).toEqual([1, []]);
   });
 
+  it.each([
+    ['three emails in a row', 0, 3],
+    ['a domain that has worked', 1, 1],
+  ])('loses no email if all share a domain, and relaying is denied for %s', async (_, acceptedCount, deniedCount) => {
+    let answer: string | undefined;
+    const relay = mail.keep(await startRelay({ onRecipient: () => answer }));
+    const { app, send } = await mail.start(relay.port);
+    for (const to of readers(acceptedCount)) await send(`earlier-${to}`);
+    await mail.ended();
+    answer = denied;
+    await send(...readers(deniedCount));
+    await until('each is refused', async () => (await mail.rows()).some(({ error }) => error !== null));
+    const health = app.module.get(EmailHealthIndicator);
+    await until('the refusal is reported', async () => (await health.check()).email.status === 'degraded');
+    answer = undefined;
+    await until('all arrive', async () => statuses(await mail.rows())['succeeded'] === acceptedCount + deniedCount);
+  });
+
   it('retries the half of a burst that the relay throttles, without a pause', async () => {
     let count = 0;
     const onMessage = () => (++count <= 60 && count % 2 === 0 ? '550 Too many requests' : undefined);

@@ -85,8 +85,10 @@ describe('with a relay', () => {
       await send(...readers(30));
       expect(await mail.paused()).toBe(reason);
       await until('the refusal is stored', async () => (await mail.rows()).some(({ error }) => error !== null));
-      const sessions = Math.max(20, relay.opened) + 4;
-      await until('it was tested several times', () => relay.opened >= sessions);
+      // The pool keeps its connection after a refused recipient.
+      const tries = () => Math.max(relay.opened, relay.recipients.length);
+      const expectedTries = Math.max(20, tries()) + 4;
+      await until('it was tested several times', () => tries() >= expectedTries);
       const waiting = await mail.rows();
       expect(statuses(waiting)).toEqual({ pending: 30 });
       expect(waiting.filter(({ error }) => error !== null)).toHaveLength(1);

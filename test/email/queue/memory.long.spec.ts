@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { runTs } from '../../support/ts-child';
-import { keys, reset, useQueue } from '../../support/channels/email-queue';
+import { from, keys, reset, useQueue } from '../../support/channels/email-queue';
 
 const fixture = useQueue();
 const mebibyte = 1_024 * 1_024;
@@ -42,7 +42,7 @@ it('a worker sends twenty queued emails of 18 MiB in under 400 MiB', async () =>
   const attachments = [{ filename: 'scan.pdf', content: randomBytes(18 * mebibyte) }];
   for (let n = 0; n < 20; n++) await emails.sendMail({ ...reset, attachments });
 
-  const args = [fixture.database.url, `smtp://127.0.0.1:${relay.port}`, keys('a')];
+  const args = [fixture.database.url, `smtp://127.0.0.1:${relay.port}`, keys('a'), `${from.name} <${from.address}>`];
   const { code, stdout, stderr } = await runTs('test/email/support/send-queued.ts', { args });
   expect(code === 0 ? '' : stdout + stderr).toBe('');
   const { before, peak } = JSON.parse(/^\{.*\}$/m.exec(stdout)![0]);

@@ -18,7 +18,7 @@ import {
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { emailOptionDefaults } from '../../../libs/email/src/email.options';
 import { type ApplicationName, applications, Credits } from '../../support/clients/applications';
-import { rarePolls, startApp, testPace } from '../../support/deliveries-app';
+import { rarePolls, startApp, testPace, withStandaloneCalls } from '../../support/deliveries-app';
 import { longOnly } from '../../support/long-run';
 import { until } from '../../support/until';
 import { receipt, templates } from '../../support/channels/email-kinds';
@@ -219,7 +219,7 @@ it.each<ApplicationName>([
     await startApp({
       imports: [
         ...imports,
-        DeliveriesModule.forRoot({ ...testPace, ...options }),
+        DeliveriesModule.forRoot(withStandaloneCalls({ ...testPace, ...options })),
         ...queueImports(({ subject }) => void subjects.push(subject)),
       ],
       providers: [{ provide: Credits, useClass: credits }],

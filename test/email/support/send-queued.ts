@@ -1,5 +1,5 @@
 // Sends the queued emails in a database with default settings, and prints the peak of its memory and its log.
-// Arguments: the URLs of the database and the relay, and the option `encryptionKeys`.
+// Arguments: the URLs of the database and the relay, and the options `encryptionKeys` and `from`.
 import { ScheduleModule } from '@nestjs/schedule';
 import { DeliveriesModule } from 'nest-deliveries';
 import { EmailModule, nodemailerTransport } from 'nest-deliveries/email';
@@ -7,9 +7,8 @@ import { createTransport } from 'nodemailer';
 import { DataSource } from 'typeorm';
 import { hostDatabase, startApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
-import { from } from '../../support/channels/email-kinds';
 
-async function main(database: string, url: string, encryptionKeys: string): Promise<void> {
+async function main(database: string, url: string, encryptionKeys: string, from: string): Promise<void> {
   const email = EmailModule.forRoot({ encryptionKeys, from, transport: nodemailerTransport(createTransport(url)) });
   const before = process.memoryUsage.rss();
   const app = await startApp({
@@ -21,4 +20,4 @@ async function main(database: string, url: string, encryptionKeys: string): Prom
   await app.close();
 }
 
-void main(process.argv[2]!, process.argv[3]!, process.argv[4]!);
+void main(process.argv[2]!, process.argv[3]!, process.argv[4]!, process.argv[5]!);

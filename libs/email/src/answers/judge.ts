@@ -44,6 +44,8 @@ export interface Suspicion {
   readonly signature: string;
   /** Whether there is other evidence against the account, so that the refusal needn't repeat. */
   readonly isCorroborated?: boolean;
+  /** Whether the reply denies relaying, which no mistyped mailbox causes. */
+  readonly deniesRelaying?: boolean;
 }
 
 /** What an answer means for an email, and for the others. */
@@ -206,8 +208,8 @@ function judgeSmtpReply(reply: Reply, circumstances: Circumstances): Verdict {
   const signature = `${status} ${/^\d+[ -](\d\.\d+\.\d+)/.exec(text)?.[1] ?? ''}`;
   if (worded === 'account' && isPermanent && stage === 'recipient') {
     // One address can cause such a reply, for example at a domain to which the relay doesn't relay.
-    const isCorroborated = !deniesRelaying(text);
-    return { outcome: failed(status), concerns: 'account', suspicion: { signature, isCorroborated } };
+    const evidence = deniesRelaying(text) ? { deniesRelaying: true } : { isCorroborated: true };
+    return { outcome: failed(status), concerns: 'account', suspicion: { signature, ...evidence } };
   }
   if (worded === 'account') return { outcome: retry(status), concerns: 'account' };
   if (!isPermanent || isThrottle(text)) return { outcome: retry(status), concerns: concernOfDeferral(reply) };

@@ -10,8 +10,8 @@ import type { Suspicion } from '../answers/judge';
 import { verdictOf } from '../answers/results';
 import type { TransportResult } from '../transport';
 
-/** How many domains must get the same refusal, with no success in between, before the account is suspected. */
-const domainsToSuspectAccount = 3;
+/** How many unrelated refusals of one kind, with no success in between, make the account a suspect. */
+const refusalsToSuspectAccount = 3;
 /** How many emails must get the same refusal to rule out typos, even if none of their domains is known to work. */
 const refusalsToConfirmAccount = 10;
 /** How long a refused email waits for the results of other emails before it is classified. */
@@ -122,8 +122,7 @@ export class RefusalClassifier {
     if (isLastAttempt && this.lastAttemptIds.delete(email.id)) return { result, verdict: 'own' };
 
     const streak = this.extendStreak(suspicion, email);
-    const hasRepeated = (): boolean =>
-      isDuringPause || suspicion.isCorroborated === true || streak.domains.size >= domainsToSuspectAccount;
+    const hasRepeated = (): boolean => isDuringPause || this.pointsToAccount(suspicion, streak, email);
     const knownSuccesses = isDuringPause ? successesAtStart : this.successCount;
     // The emails of a burst are refused together. Waiting for their results keeps the first ones from failing.
     const pauseLimitMs = isDuringPause ? this.probeIntervalMs / 10 : Infinity;
@@ -143,6 +142,14 @@ export class RefusalClassifier {
     return { result, verdict: streak.isConfirmed || suspicion.isCorroborated ? 'account' : 'suspected' };
   }
 
+  /** Whether a refusal and those before it make the account a likelier cause than the recipients. */
+  private pointsToAccount(suspicion: Suspicion, streak: RefusalStreak, { to }: EmailAttempt): boolean {
+    if (suspicion.isCorroborated) return true;
+    if (!suspicion.deniesRelaying) return streak.domains.size >= refusalsToSuspectAccount;
+    // All recipients of an application may share a domain, so each email counts.
+    return streak.deliveryIds.size >= refusalsToSuspectAccount || this.acceptedDomains.has(domainOf(to));
+  }
+
   /** Adds a refused email to the streak of refusals with the same signature, and returns that streak. */
   private extendStreak({ signature }: Suspicion, { id, to }: EmailAttempt): RefusalStreak {
     const streak: RefusalStreak = this.streaksBySignature.get(signature) ?? {
@@ -152,7 +159,7 @@ export class RefusalClassifier {
     };
     this.streaksBySignature.set(signature, streak);
     const domain = domainOf(to);
-    const isNewSinceSuspicion = streak.domains.size >= domainsToSuspectAccount && !streak.deliveryIds.has(id);
+    const isNewSinceSuspicion = streak.domains.size >= refusalsToSuspectAccount && !streak.deliveryIds.has(id);
     streak.domains.add(domain);
     streak.deliveryIds.add(id);
     const refusesWorkingDomain = isNewSinceSuspicion && this.acceptedDomains.has(domain);
