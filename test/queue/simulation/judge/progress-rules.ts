@@ -9,9 +9,9 @@ const maxIdleMs = 1_500;
 const maxWakeUpMs = 500;
 const maxStarvationMs = 20_000;
 
-/** Whether workers may stop for a suspect. They may not while a long job keeps it from running anyway. */
+/** Whether workers may stop for a suspect. They may not while another long job keeps it from running anyway. */
 function mayStopForSuspect(ledger: Ledger): boolean {
-  const hasLongJob = ledger.countActive((job) => job.lane.plan.sendTimeoutMs !== undefined) > 0;
+  const hasLongJob = ledger.countActive((job) => job.lane.plan.sendTimeoutMs !== undefined && !isSuspect(job)) > 0;
   return !hasLongJob && ledger.jobs.some(isSuspect);
 }
 
