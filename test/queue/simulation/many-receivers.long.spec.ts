@@ -36,5 +36,7 @@ it.each([
 
   const [now, before] = reports.map(({ calls, lost }) => ({ attempts: calls.length, lost: lost.length }));
   print({ now, before });
-  expect(now!.attempts).toBeLessThanOrEqual(before!.attempts);
+  expect(now!.lost).toBeLessThanOrEqual(before!.lost);
+  // A job that has given up would have needed at least one more attempt.
+  expect(now!.attempts + now!.lost).toBeLessThanOrEqual(before!.attempts + before!.lost);
 });
