@@ -218,11 +218,13 @@ it('has exact numbers and bulk actions after overlapping outages in several chan
       query.sort();
       if (sent.has(query.toString())) continue;
       sent.add(query.toString());
+      // The catch-up after an earlier action can send a listed delivery at any time from here on.
+      const atListing = await rows();
       const listed = await idsOn(await open(`messages?${query.toString()}`));
       // A failure that comes after the page was served is not on it.
       await send('letters/acme', 1, '410');
       site.repairAll();
-      const before = await rows();
+      const before = (await rows()).map((row) => atListing.find(({ id }) => id === row.id) ?? row);
       await client.open(action, bodyOf(fields));
       await site.settle();
       // Workers catch up with a receiver that is back, so other pending deliveries may get an attempt too.

@@ -143,7 +143,9 @@ async function metricsOf({ child }: Billing): Promise<string> {
         const { groups } = await server.api<{ groups: { rules: { health: string; lastError?: string }[] }[] }>('rules');
         expect(groups[0]!.rules.filter(({ health }) => health !== 'ok')).toEqual([]);
         const pending = await server.query('ALERTS{alertname="DeliveriesNothingAttempted"}');
-        expect(new Set(pending.map(({ metric }) => metric.queue))).toEqual(new Set([billing.database.name, undefined]));
+        expect(new Set(pending.map(({ metric }) => metric.queue))).toEqual(
+          new Set([billing.database.name, old.database.name]),
+        );
       });
 
       it('every query of a panel shows the chosen queue and no other, with the labels of its legend', async () => {
@@ -168,7 +170,7 @@ async function metricsOf({ child }: Billing): Promise<string> {
         const [row] = await stage.database.query(
           `SELECT count(*)::integer FROM deliveries.deliveries WHERE status = 'pending'`,
         );
-        expect(await shown('Pending')).toEqual({ [shop]: [row!.count], [name]: [1_200], '': [1_200] });
+        expect(await shown('Pending')).toEqual({ [shop]: [row!.count], [name]: [1_200], [old.database.name]: [1_200] });
         expect(await shown('Backlog by handler', name)).toEqual({ [name]: [1_200] });
       });
 
@@ -185,7 +187,7 @@ async function metricsOf({ child }: Billing): Promise<string> {
       }
 
       it('offers the channels and handlers of the chosen queue', async () => {
-        expect(await offered('queue')).toHaveLength(2);
+        expect(await offered('queue')).toHaveLength(3);
         expect(await offered('queue_id', billing.database.name)).toHaveLength(1);
         for (const variable of ['channel', 'handler']) {
           const all = await offered(variable);
