@@ -12,14 +12,11 @@ const repositoryUrl = repository?.url?.replace(/^git\+|\.git$/g, '');
 rmSync(site, { recursive: true, force: true });
 mkdirSync(join(site, 'public'), { recursive: true });
 
-/** The manual links to these pages for a proof and further figures. They are searchable, but not in the sidebar. */
-const detailPages = ['test/bench/benchmarks.md', 'test/bench/results.md'];
-
 /** Pages outside `docs/` that are part of the site. */
 const others = {
   'CHANGELOG.md': 'changelog.md',
   'SECURITY.md': 'security.md',
-  ...Object.fromEntries(detailPages.map((file) => [file, file.replace(/README\.md$/, 'index.md')])),
+  'test/bench/benchmarks.md': 'test/bench/benchmarks.md',
 };
 
 /** Links to other files of the repository lead there, or become plain text as long as package.json has no repository. */

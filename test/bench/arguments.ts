@@ -85,7 +85,7 @@ named bench_…. Lists the ratios with their goals. The exit code is 1 only if a
   --rounds n       runs per contender
   --profile dir    write a CPU profile of each contender's processes into this folder
   --json           print the result as JSON
-  --docs           write the two pages of results; without --only, run the parts that they show
+  --docs           write the page of results; without --only, run the parts that it shows
   --from a,b       show the results of earlier runs in .data/bench-results instead of running
 
 For the parts that compare whole applications, such as everyday, recorders and idle:

@@ -2,7 +2,6 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { page } from '../bench/report/page';
 import type { Result } from '../bench/report/result';
-import { resultsPage } from '../bench/report/results-page';
 
 const read = (name: string): string => readFileSync(resolve(__dirname, '../../docs', name), 'utf8');
 const result = JSON.parse(read('performance/result.json')) as Result;
@@ -12,8 +11,4 @@ const words = (text: string): string => text.replaceAll(/-{3,}/g, '---').replace
 
 test('the performance page matches the benchmark results', () => {
   expect(words(read('../test/bench/benchmarks.md'))).toBe(words(page(result)));
-});
-
-test('the page of further results matches the benchmark results', () => {
-  expect(words(read('../test/bench/results.md'))).toBe(words(resultsPage(result)));
 });

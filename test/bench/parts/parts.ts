@@ -29,31 +29,34 @@ import { subscribedPart } from './subscribed';
 import { webhooksPart } from './webhooks';
 import { wholeWayPart } from './whole-way';
 
-/** The parts that test/bench/benchmarks.md and test/bench/results.md show. */
+const isSeparateWorker = ({ name }: Part): boolean => name === 'separate';
+
+/** The parts that test/bench/benchmarks.md shows. */
 export const publishedParts: readonly Part[] = [
   ...realWorkParts,
   everydayPart,
-  carefulPart,
   setUpsPart,
-  ...productionParts,
+  ...productionParts.filter(isSeparateWorker),
   batchesPart,
-  wholeWayPart,
-  slotsPart,
-  poolerPart,
   diskPart,
   lifePart,
   idlePart,
   startPart,
+];
+
+export const parts: readonly Part[] = [
+  ...publishedParts,
+  ...productionParts.filter((part) => !isSeparateWorker(part)),
+  carefulPart,
+  wholeWayPart,
+  slotsPart,
+  poolerPart,
   webhooksPart,
   recordPart,
   drainPart,
   orderedPart,
   backlogPart,
   snapshotPart,
-];
-
-export const parts: readonly Part[] = [
-  ...publishedParts,
   importPart,
   outagePart,
   lanesPart,

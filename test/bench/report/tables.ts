@@ -60,29 +60,6 @@ export function comparison(
   return table([title, `${ourHeading} ${versions}`, ...otherHeadings], cells);
 }
 
-/** Two columns in the form of {@link comparison}, without a winner. A row whose first figure wasn't measured is left out. */
-export const paired = (
-  head: readonly string[],
-  rows: readonly (readonly [label: string, first: readonly number[], second: readonly number[]])[],
-): string =>
-  table(
-    head,
-    rows
-      .filter(([, first]) => first.length > 0)
-      .map(([label, first, second]) => [
-        label,
-        withRange(first, rounded),
-        second.length > 1 ? ratioWithRange(pairedRatios(second, first)) : withRange(second, rounded),
-      ]),
-  );
-
-/** Two figures per row. A row whose first figure wasn't measured is left out. */
-export const pairs = (head: readonly string[], rows: readonly (readonly [string, number, number])[]): string =>
-  table(
-    head,
-    rows.filter(([, first]) => Number.isFinite(first)).map(([label, ...figures]) => [label, ...figures.map(rounded)]),
-  );
-
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   if (rows.length === 0) return `${head[0]}: not measured in this run.`;
   return [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');

@@ -3,19 +3,17 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { page } from './page';
 import type { Result } from './result';
-import { resultsPage } from './results-page';
 
 const root = join(__dirname, '../../../../..');
 
 /**
- * Writes both pages and the result that they are made from; a test renders them again.
+ * Writes the page and the result that it is made from; a test renders the page again.
  *
  * @returns The written files
  */
 export function writeDocs(result: Result): string[] {
   const contents = {
     'test/bench/benchmarks.md': page(result),
-    'test/bench/results.md': resultsPage(result),
     'docs/performance/result.json': JSON.stringify(result),
   };
   for (const [file, text] of Object.entries(contents)) {
