@@ -71,7 +71,8 @@ describe('with a relay', () => {
     const health = app.module.get(EmailHealthIndicator);
     await until('the refusal is reported', async () => (await health.check()).email.status === 'degraded');
     answer = undefined;
-    await until('all arrive', async () => statuses(await mail.rows())['succeeded'] === acceptedCount + deniedCount);
+    await until('all arrive', async () => (await mail.rows()).every(({ status }) => status === 'succeeded'));
+    expect([...relay.mailboxes.values()].flat()).toHaveLength(acceptedCount + deniedCount);
   });
 
   it('retries the half of a burst that the relay throttles, without a pause', async () => {
