@@ -60,7 +60,7 @@ it('never scans a table: each statement of operators and clean-up uses an index'
     cancel: [cancelSql(), [id, 'ops', uuid, { mail: 60_000 }, null]],
     show: [showSql, [id]],
     'was abandoned': [wasAbandonedSql, [id]],
-    purge: [(schema) => purge(schema).plain.text, [null, 'mail', '{"accountId": 4711}']],
+    purge: [(schema) => purge(schema).plain.text, [null, 'mail', ['{"accountId": 4711}']]],
     'delete succeeded': [cleanUp.deleteEndedSql, ['mail', 'succeeded', 7 * 86_400_000, 1_000, null]],
     'delete failed': [cleanUp.deleteEndedSql, ['mail', 'failed', month, 1_000, null]],
     'delete cancelled': [cleanUp.deleteEndedSql, ['mail', 'cancelled', month, 1_000, null]],
