@@ -10,8 +10,11 @@ import { type Run, watchPages } from './support/reads';
 
 /** Finds each kind of statement by a part of its text. */
 const kinds = { scan: 'scan AS', permit: 'turn AS', move: 'timed AS' };
+/** The most pages per returned row, because timing decides how many deliveries one scan claims. */
 const mostOf = (runs: Run[], part: string): number =>
-  Math.max(...runs.filter(({ statement }) => statement.includes(part)).map(({ pages }) => pages));
+  Math.max(
+    ...runs.filter(({ statement }) => statement.includes(part)).map(({ pages, rows }) => pages / Math.max(1, rows)),
+  );
 
 /** Adds tenants that each have two deliveries on a waitlist, as workers leave them. */
 async function addWaitingTenants(database: TestDatabase, from: number, to: number, more: Columns): Promise<void> {

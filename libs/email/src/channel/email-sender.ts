@@ -73,7 +73,7 @@ export class EmailSender {
   }
 
   /**
-   * Returns the message as it would be sent. Unlike {@link compose}, it supports kinds that render asynchronously.
+   * Returns the message as it would be sent. It also supports kinds that render asynchronously.
    *
    * @throws InvalidEmailError
    */

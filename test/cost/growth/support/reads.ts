@@ -179,6 +179,8 @@ export async function watchSteps(database: TestDatabase): Promise<Watch<StepRead
 export interface Run {
   readonly statement: string;
   readonly pages: number;
+  /** How many rows the statement has returned. */
+  readonly rows: number;
 }
 
 /** @returns a function that runs `work`, and returns the pages of each statement that ran meanwhile */
@@ -191,6 +193,7 @@ export async function watchPages(database: TestDatabase): Promise<Watch<Run[]>> 
     (await plansOf(work)).map(([statement, plan]) => ({
       statement,
       pages: unread(plan).reduce((sum, step) => sum + pagesOf(step), pagesOf(plan)),
+      rows: plan['Actual Rows'],
     }));
 }
 

@@ -123,7 +123,7 @@ export class WebhookKeyring extends Redacted {
   }
 
   /**
-   * Decrypts a result of {@link seal}, with the same encryption context.
+   * Decrypts a sealed text, with the encryption context that it was sealed with.
    *
    * @throws SealBrokenError
    */
