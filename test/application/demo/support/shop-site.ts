@@ -22,7 +22,7 @@ SELECT (SELECT jsonb_object_agg(a.handle, jsonb_build_object(
           'emails', (SELECT jsonb_agg(subject ORDER BY subject) FROM shop_emails WHERE account_id = a.id::text),
           'tokens', (SELECT count(*) FROM shop_logout_tokens WHERE claims->>'sub' = a.id::text)))
           FROM accounts a WHERE a.handle IN ${handles}) AS accounts,
-       (SELECT jsonb_object_agg(tenant, true) FROM shop_outages) AS outages,
+       (SELECT coalesce(jsonb_object_agg(tenant, true), '{}') FROM shop_outages) AS outages,
        (SELECT jsonb_agg(lane ORDER BY lane) FROM deliveries.deliveries WHERE status = 'pending' AND lane = ANY($2)) AS jobs,
        (SELECT count(*) FROM orders WHERE placed_at > $1) AS orders`;
 
