@@ -1,6 +1,5 @@
 // A TypeDoc plugin that groups the API reference by task. In an entry point's index.ts, a one-line comment without a
-// full stop, such as `// Recording`, is the heading of the exports below it. Deprecated exports come last, wherever
-// they are listed.
+// full stop, such as `// Recording`, is the heading of the exports below it.
 
 /** Maps the exported names to their headings, in the order of the file. */
 function headingsIn(source) {
@@ -16,10 +15,10 @@ function headingsIn(source) {
 function regroup(entryPoint, headings) {
   // TypeDoc is installed outside node_modules, so its classes can't be imported here.
   const Group = entryPoint.groups[0].constructor;
-  const groups = new Map([...headings.values(), 'Deprecated'].map((title) => [title, new Group(title, entryPoint)]));
+  const groups = new Map([...headings.values()].map((title) => [title, new Group(title, entryPoint)]));
   for (const [name, heading] of headings) {
     for (const child of entryPoint.children.filter((each) => each.name === name)) {
-      groups.get(child.isDeprecated() ? 'Deprecated' : heading).children.push(child);
+      groups.get(heading).children.push(child);
     }
   }
   const missed = entryPoint.children.find(({ name }) => !headings.has(name));

@@ -31,11 +31,9 @@ test('every link of the docs site leads to a page and a section that exist', () 
   expect([...new Set(broken)]).toEqual([]);
 });
 
-test('the API reference is grouped by task, with deprecated exports last', () => {
+test('the API reference is grouped by task', () => {
   const groups = readFileSync(join(root, '.data/site/api/nest-deliveries.md'), 'utf8').split(/^## /m);
   expect(groups.find((group) => group.includes('\n### DeliveryRecorder\n'))).toMatch(/^Recording\n/);
-  expect(groups.at(-1)).toMatch(/^Deprecated\n/);
-  expect(groups.slice(0, -1).join('')).not.toContain('\n### ~~');
 });
 
 test('llms.txt lists every guide, as Markdown', () => {
