@@ -51,6 +51,7 @@ async function addRecoveringEndpoint(sender: SenderApp, { own, tenant }: Custome
 it('lets every form be sent twice, and from a stale page', async () => {
   let customer: Customer;
   let recovering: string;
+  let firstSecretId: string | undefined;
   const session = { guards: [{ canActivate: () => true }], tenantOf: () => customer.tenant };
   const sender = fixture.keep(await startWithPortal(fixture.database.url, { portal: { session } }));
   const otherReceiver = await sender.receiver();
@@ -58,16 +59,20 @@ it('lets every form be sent twice, and from a stale page', async () => {
   const site: Site = {
     async start() {
       customer = await blockedCustomer(sender);
+      firstSecretId = (await customer.own.endpoints()).items[0]!.secretId;
       recovering = await addRecoveringEndpoint(sender, customer, otherReceiver.url);
       return { urls: [`${await sender.app.getUrl()}/webhooks/endpoints`] };
     },
     async state() {
       const { own, id, receiver } = customer;
       const { items } = await own.endpoints();
-      const { description, headerNames, status, oldSecretsExpireAt } = items.find((each) => each.id === id) ?? {};
+      const { description, headerNames, status, secretId, oldSecretsExpireAt } =
+        items.find((each) => each.id === id) ?? {};
+      // A rotation makes another secret old, and doesn't bring back one that was ended.
+      const hasOldSecrets = { [secretId === firstSecretId ? 'beforeRotation' : 'afterRotation']: !!oldSecretsExpireAt };
       return {
         endpoints: items.length,
-        endpoint: { description, headers: headerNames?.join(), status, hasOldSecrets: !!oldSecretsExpireAt },
+        endpoint: { description, headers: headerNames?.join(), status, hasOldSecrets },
         requests: receiver.arrivals.length,
         recovery: (await own.recovery(recovering))?.state,
       };
