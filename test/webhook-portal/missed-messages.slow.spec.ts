@@ -104,6 +104,13 @@ describe('sending missed messages', () => {
 });
 
 describe('after unsubscribing from a rejected type', () => {
+  /** The log of attempts tells which types have failed, and is written a moment after the outcomes. */
+  const untilLogged = ({ id }: Customer, count: number) =>
+    until('the requests are logged', async () => {
+      const sql = 'SELECT FROM deliveries.webhook_attempts WHERE endpoint_id = $1 AND status IS NOT NULL';
+      return (await fixture.database.query(sql, [id])).length === count;
+    });
+
   async function unsubscribed() {
     const customer = await sender().customer();
     const [wanted] = await play().failed(customer, 1, 'order.paid');
@@ -111,6 +118,7 @@ describe('after unsubscribing from a rejected type', () => {
     await customer.publish('order.paid');
     await play().untilTried(customer.id);
     unwanted.push(...(await play().waiting(customer, 3, 'order.refunded')));
+    await untilLogged(customer, 4);
     const form = await pageOf(customer, '/edit');
     const page = await form.click('Save', { which: 'some', eventTypes: 'order.paid' });
     repair(customer);
@@ -141,6 +149,7 @@ describe('after unsubscribing from a rejected type', () => {
     const customer = await sender().customer();
     await play().waiting(customer, 1, 'order.paid', 500);
     await play().waiting(customer, 1, 'order.refunded', 500);
+    await untilLogged(customer, 2);
     await customer.own.update(customer.id, { eventTypes: ['order.paid'] });
     expect((await pageOf(customer)).text).toContain('It will be disabled on');
   });
