@@ -39,12 +39,19 @@ const surveyingStatements = {
 const readsAllHolds = ({ callers, step }: StepRead): boolean =>
   callers.includes('operations/changing/background/operation-runner') && step.includes('delivery_lanes');
 
+/**
+ * A process lists all failing receivers every ten minutes, and up to five seconds after its first attempt in a channel.
+ * So that list can fall into any round. The updates in between, which share its statement, have the usual limit.
+ */
+const listsAllFailingReceivers = ({ callers, step }: StepRead): boolean =>
+  callers.includes('monitoring/reports/receiver-reports') && step.includes("failing_since >= '-infinity'");
+
 const isSurvey = ({ callers, statement }: StepRead): boolean =>
   callers.some((file) => surveyingCallers.some((pattern) => pattern.test(file))) ||
   Object.values(surveyingStatements).some((pattern) => pattern.test(statement));
 
 function readsTooMuch(step: StepRead): boolean {
-  if (isSurvey(step) || readsAllHolds(step)) return step.rows > maxSurveyRows;
+  if (isSurvey(step) || readsAllHolds(step) || listsAllFailingReceivers(step)) return step.rows > maxSurveyRows;
   return step.rows > maxRows || (step.skipsColumn && step.pages > maxPagesPerScan * step.loops + 2 * step.rows);
 }
 
