@@ -333,12 +333,9 @@ it('names an issuer that this server serves', async () => {
   expect(discovery).toMatchObject({ issuer: shop.url, jwks_uri: `${shop.url}/.well-known/jwks.json` });
 });
 
-it('lets every form be sent twice, and after the same form in another tab', async () => {
-  const { forms, faults } = await checkForms({ ...(await shopSite(shop)), isRival: () => false });
+// CI has the double clicks and the old tab above.
+longTest('lets every form be sent twice, and after each form of its page in another tab', async () => {
+  const { forms, faults } = await checkForms(await shopSite(shop));
   expect(faults).toEqual([]);
   expect(forms.length).toBeGreaterThan(20);
-}, 600_000);
-
-longTest('lets every form be sent after each other form of its page', async () => {
-  expect((await checkForms(await shopSite(shop))).faults).toEqual([]);
 });

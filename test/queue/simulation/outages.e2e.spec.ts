@@ -1,5 +1,5 @@
 // What follows the end of an outage. `outages.long.spec.ts` plays longer and larger ones beside a release.
-import { longOnly } from '../../support/long-run';
+import { firstInCi, longOnly } from '../../support/long-run';
 import {
   accepted,
   callsAfterSuccess,
@@ -17,7 +17,7 @@ import { maintenance, recoveries, recoveryMs } from './outages/recoveries';
 
 const play = useOutages();
 
-it.each(['jobs', 'emails'] as const)(
+it.each(firstInCi(['jobs', 'emails'] as const))(
   '100 %s follow within 30 seconds of the first success, once each',
   async (kind) => {
     const report = await play({ ...outageOf(2 * minute), kind });

@@ -109,12 +109,15 @@ describe('a relay', () => {
   });
 });
 
-it.each(['provider', 'endpoint'] as const)('random refusals of 30 %% slow no %s down for long', async (kind) => {
-  const receiver = { kind, backlog: 400, limit: { type: 'random', share: 0.3 } } as const;
-  const run = await play(receiver, { processes: 1, endsAtShare: 0.6, maxMs: 10_000 });
+it.each(firstInCi(['provider', 'endpoint'] as const))(
+  'random refusals of 30 %% slow no %s down for long',
+  async (kind) => {
+    const receiver = { kind, backlog: 400, limit: { type: 'random', share: 0.3 } } as const;
+    const run = await play(receiver, { processes: 1, endsAtShare: 0.6, maxMs: 10_000 });
 
-  expect(timeOfAccepted(run.first, 240)).toBeLessThan(10_000);
-});
+    expect(timeOfAccepted(run.first, 240)).toBeLessThan(10_000);
+  },
+);
 
 it('a limited domain keeps its rate if its emails are mixed with others that are accepted', async () => {
   const limit = { type: 'part', nth: 3, limit: bucket(8) } as const;
