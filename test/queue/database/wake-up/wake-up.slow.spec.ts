@@ -1,4 +1,4 @@
-import { createHook } from 'node:async_hooks';
+import { AsyncLocalStorage, createHook } from 'node:async_hooks';
 import { Client } from 'pg';
 import { WakeUps } from '../../../../libs/queue/src';
 import { Listener, listenerPace, type ListenerPace } from '../../../../libs/queue/src/database/wake-up/listener';
@@ -248,9 +248,12 @@ describe('the LISTEN connection', () => {
   });
 
   it('can be stopped while it waits for its own notification, without keeping the process alive', async () => {
-    // Only new timers count, because those of earlier tests may end at any time.
+    // Only the listener's timers count. Earlier tests and Jest's reporters may start or end theirs at any time.
+    const inListener = new AsyncLocalStorage<true>();
     const created: any[] = [];
-    const hook = createHook({ init: (_id, type, _cause, timer) => void (type === 'Timeout' && created.push(timer)) });
+    const hook = createHook({
+      init: (_id, type, _cause, timer) => void (type === 'Timeout' && inListener.getStore() && created.push(timer)),
+    });
     const timers = (): number => created.filter((timer) => timer.hasRef() && !timer['_destroyed']).length;
     let said = 0;
     const never = (): Promise<never> => {
@@ -267,10 +270,10 @@ describe('the LISTEN connection', () => {
       hears,
     );
     hook.enable();
-    listener.start();
+    inListener.run(true, () => listener.start());
     await until('it has sent one', () => said === 1);
     const whileWaiting = timers();
-    await listener.stop();
+    await inListener.run(true, () => listener.stop());
     hook.disable();
     expect(whileWaiting).toBeGreaterThan(0);
     expect(timers()).toBe(0);
