@@ -105,8 +105,12 @@ it('doesn’t say that everyone else is fine while another receiver has begun to
   answers.set(acme, () => retry(500));
   await record(app, acme, 3);
   await down(2);
-  const { line } = await after(0);
-  expect(line).toMatch(matches('Hooli has answered 503 since <time>. 12 deliveries are safe and waiting.'));
+  const onlyAboutHooli = matches('Hooli has answered 503 since <time>. 12 deliveries are safe and waiting.');
+  expect((await after(0)).line).toMatch(onlyAboutHooli);
+
+  // Without its retries, only the other receiver's last attempt shows that it fails.
+  await database.query('DELETE FROM deliveries.deliveries WHERE lane = $1', [acme]);
+  expect((await after(0)).line).toMatch(onlyAboutHooli);
 });
 
 it('names the receiver that is down, what waits, and whether others are affected', async () => {
