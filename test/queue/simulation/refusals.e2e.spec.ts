@@ -45,3 +45,14 @@ it.each([{ count: 1, processes: 3 }, ...longOnly({ count: 3, processes: 1 })])(
     expect(run.failedAfterMs).toEqual([]);
   },
 );
+
+it('a closed endpoint gets fewer than 60 requests of a backlog when its hold ends', async () => {
+  const receiver = { name: 'only', kind: 'endpoint', backlog: 300, limit: { type: 'closed' } } as const;
+  const plan = { receivers: [receiver], maxMs: 300_000, processes: 1, pollIntervalMs: 5_000 };
+  // With this seed, a worker that refills each slot at once sends 91 messages when the hold ends after four minutes.
+  const { calls } = await simulator.playThrottling(plan, 10);
+
+  const later = calls.only!.filter(({ atMs }) => atMs > 120_000);
+  expect(later.length).toBeGreaterThan(10);
+  expect(later.length).toBeLessThan(60);
+});

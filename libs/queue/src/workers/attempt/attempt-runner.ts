@@ -174,7 +174,7 @@ export class AttemptRunner {
     this.batchedCount -= call.others.length;
 
     const times = { took: databaseNow(first) - startedAt, endedAt: performance.now() };
-    if (!lease.isProlonged) slot?.sent(speedSampleMs(channel, sent.outcome, times.took), call.others);
+    if (!lease.isProlonged) slot?.sent(speedSampleMs(channel, sent.outcome, times.took), call.others, sent.outcome);
     if (mustRunAgain(call, sent)) return { type: 'requeued' };
     this.batches.learnFrom(call, sent);
     const type = isInconclusive(call, sent) ? 'inconclusive' : 'outcomes';

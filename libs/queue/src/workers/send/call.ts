@@ -1,6 +1,6 @@
 import type { Channel } from '../../channels/registry/channel-registry';
 import type { Outcome, Receipt } from '../../core/delivery/outcome';
-import type { Claim, SlotWaits } from '../../core/delivery/row';
+import type { Claim, SendOutcome, SlotWaits } from '../../core/delivery/row';
 import { Lease, type LeaseServices } from './call-lease';
 import type { Thrown } from '../../core/thrown/describe-thrown';
 
@@ -18,7 +18,7 @@ export interface Slot {
    * @param durationMs undefined if it doesn't show how fast the lane is
    * @param others the further deliveries of a batch
    */
-  sent(durationMs: number | undefined, others: readonly Claim[]): void;
+  sent(durationMs: number | undefined, others: readonly Claim[], outcome: SendOutcome): void;
   /** Called when a claim is returned with its due time, and its lane is held for a moment. */
   keptPlace(claim: Claim): void;
   /** Called when a claim is returned with its due time, and may be claimed again at once. */

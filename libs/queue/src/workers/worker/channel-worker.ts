@@ -365,7 +365,10 @@ export class ChannelWorker {
           gotPermit,
         },
         started: () => this.lanes.recordCallStart(claim),
-        sent: (took, others) => this.lanes.recordSendDuration(claim, took, others),
+        sent: (took, others, outcome) => {
+          this.lanes.recordSendDuration(claim, took, others);
+          this.gathering.recordOutcome(outcome);
+        },
         restLane: (durationMs) => this.lanes.rest(claim, durationMs),
         keptPlace: (returned) => this.lanes.rewindCursorTo(returned),
         returned: (returned) => this.rescanForReturned(returned),

@@ -1,3 +1,5 @@
+import type { SendOutcome } from '../../core/delivery/row';
+
 /** The longest time for which a busy worker waits for more slots to free up before it claims. */
 export const slotGatherTimeoutMs = 10;
 /** From how many slots that free up during the wait, the CPU time of further claims limits a worker more than the wait. */
@@ -15,13 +17,20 @@ const latestWeight = 1 / 16;
 export class SlotGathering {
   /** The moving average of the time for which a delivery occupies its slot. */
   private meanSendMs = 0;
+  /** Whether the latest call asked for a retry. A claim without a wait would outrun the hold of its lane. */
+  private isRefused = false;
 
   recordSend(durationMs: number): void {
     this.meanSendMs += latestWeight * (durationMs - this.meanSendMs);
   }
 
-  /** Whether the wait fills a large claim or costs little, while this many slots are in use. */
+  recordOutcome({ type }: SendOutcome): void {
+    this.isRefused = type === 'retry';
+  }
+
+  /** Whether the wait spares a receiver, fills a large claim or costs little, while this many slots are in use. */
   pays(usedSlots: number): boolean {
+    if (this.isRefused) return true;
     return usedSlots * slotGatherTimeoutMs >= minGatheredSlots * this.meanSendMs || this.meanSendMs >= longSendMs;
   }
 }
