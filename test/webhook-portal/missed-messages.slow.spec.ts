@@ -1,3 +1,4 @@
+import { Client } from 'pg';
 import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { open, Seen, startWithPortal } from '../support/webhooks/portal-visitor';
@@ -104,13 +105,6 @@ describe('sending missed messages', () => {
 });
 
 describe('after unsubscribing from a rejected type', () => {
-  /** The log of attempts tells which types have failed, and is written a moment after the outcomes. */
-  const untilLogged = ({ id }: Customer, count: number) =>
-    until('the requests are logged', async () => {
-      const sql = 'SELECT FROM deliveries.webhook_attempts WHERE endpoint_id = $1 AND status IS NOT NULL';
-      return (await fixture.database.query(sql, [id])).length === count;
-    });
-
   async function unsubscribed() {
     const customer = await sender().customer();
     const [wanted] = await play().failed(customer, 1, 'order.paid');
@@ -118,7 +112,6 @@ describe('after unsubscribing from a rejected type', () => {
     await customer.publish('order.paid');
     await play().untilTried(customer.id);
     unwanted.push(...(await play().waiting(customer, 3, 'order.refunded')));
-    await untilLogged(customer, 4);
     const form = await pageOf(customer, '/edit');
     const page = await form.click('Save', { which: 'some', eventTypes: 'order.paid' });
     repair(customer);
@@ -145,13 +138,70 @@ describe('after unsubscribing from a rejected type', () => {
     expect(await conditionOf(customer)).toMatchObject({ waiting: 3, failed: 3 });
   });
 
-  it('the warning stays if another type fails too', async () => {
+  /** The log of attempts is written a moment after the outcomes, and loses its last batch in a crash. */
+  async function loseLog({ id }: Customer, count: number) {
+    const attempts = 'deliveries.webhook_attempts WHERE endpoint_id = $1';
+    const isLogged = async () => (await fixture.database.query(`SELECT FROM ${attempts}`, [id])).length === count;
+    await until('the requests are logged', isLogged);
+    await fixture.database.query(`DELETE FROM ${attempts}`, [id]);
+  }
+
+  /** Publishes a refund, and resolves while its request waits for the answer 400. */
+  async function holdRefund(customer: Customer) {
+    const { passed, open: reject } = gate();
+    customer.receiver.answer(() => passed.then(() => 400));
+    await customer.publish('order.refunded');
+    await until('the request has arrived', () => customer.receiver.arrivals.length === 1);
+    return reject;
+  }
+
+  it('the warning ends even if the log lacks the failed request', async () => {
+    const customer = await sender().customer();
+    await play().waiting(customer, 1, 'order.refunded');
+    await loseLog(customer, 1);
+    const { disablesAt } = await customer.own.update(customer.id, { eventTypes: ['order.paid'] });
+    expect(disablesAt).toBeUndefined();
+  });
+
+  it.each(['waits', 'was given up'])('the warning stays if another type fails too, and its message %s', async (how) => {
     const customer = await sender().customer();
     await play().waiting(customer, 1, 'order.paid', 500);
+    if (how === 'was given up') {
+      const giveUp = `UPDATE deliveries.deliveries SET status = 'failed', settled_at = now() WHERE lane = $1`;
+      await fixture.database.query(giveUp, [customer.id]);
+    }
+    await loseLog(customer, 1);
     await play().waiting(customer, 1, 'order.refunded', 500);
-    await untilLogged(customer, 2);
+    await until('it is logged', async () => (await customer.own.endpoint(customer.id)).lastAttempt);
     await customer.own.update(customer.id, { eventTypes: ['order.paid'] });
     expect((await pageOf(customer)).text).toContain('It will be disabled on');
+  });
+
+  it('a request that was in flight starts no warning', async () => {
+    const customer = await sender().customer();
+    const reject = await holdRefund(customer);
+    await customer.own.update(customer.id, { eventTypes: ['order.paid'] });
+    reject();
+    await play().untilTried(customer.id);
+    expect(await customer.own.endpoint(customer.id)).toMatchObject({ disablesAt: undefined });
+  });
+
+  it('a failure that is stored while the change commits starts no warning', async () => {
+    const customer = await sender().customer();
+    const reject = await holdRefund(customer);
+    const change = new Client(fixture.database.url);
+    fixture.onCleanup(() => change.end());
+    await change.connect();
+    await change.query('BEGIN');
+    await change.query(`UPDATE deliveries.webhook_endpoints SET event_types = '{order.paid}' WHERE id = $1`, [
+      customer.id,
+    ]);
+    reject();
+    const waitingForUs = 'SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))';
+    await until('the worker waits for the row', async () => (await change.query(waitingForUs)).rowCount);
+    await change.query('COMMIT');
+    await play().untilTried(customer.id);
+    expect(await customer.own.endpoint(customer.id)).toMatchObject({ disablesAt: undefined });
   });
 
   it('a recovery that had selected the type stops', async () => {

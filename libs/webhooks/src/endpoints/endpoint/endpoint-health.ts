@@ -20,11 +20,12 @@ import {
   webhooksChannel,
 } from '../../../../queue/src';
 import { KeyedMutex, withTimeout } from '../../../../utils/src';
+import { dropsTypes } from '../catalog/subscription';
 import { endpointByIdSql } from '../message/endpoint-by-id.sql';
 import { webhookEndpointDisabled, webhookEndpointFailing, webhookMessageFailed } from './endpoint-events';
 import { type EndpointIdentity } from './endpoint-store';
 import { type Health, isRepair, nextHealth, type RequestResult } from './health';
-import { changeHealthSql, healthSql } from './health.sql';
+import { changeHealthSql, changeHealthValues, type HealthRow, healthSql } from './health.sql';
 import { optionsToken, recorderToken } from '../../core/tokens';
 
 const hasSubscribersSql = (schema: string): string =>
@@ -35,14 +36,13 @@ const hasSubscribersSql = (schema: string): string =>
  * this process of a new subscription to failures before one is stored. $1 ids
  */
 export const readHealthSql = (schema: string, asksForSubscribers: boolean): string => `
-SELECT e.id, ${healthSql} AS health, date_part('epoch', clock_timestamp()) * 1000 AS now,
+SELECT e.id, ${healthSql} AS health, to_jsonb(e.event_types) AS event_types,
+       date_part('epoch', clock_timestamp()) * 1000 AS now,
        ${asksForSubscribers ? hasSubscribersSql(schema) : 'false'} AS has_subscribers
   FROM unnest($1::uuid[]) AS wanted (id) CROSS JOIN LATERAL (${endpointByIdSql(schema, 'wanted.id')}) e`;
 
 /** An endpoint's health as it is stored now. */
-interface StoredHealth {
-  readonly id: string;
-  readonly health: Health;
+interface StoredHealth extends HealthRow {
   /** The database's clock, in ms since 1970. */
   readonly now: number;
   readonly has_subscribers: boolean;
@@ -54,8 +54,17 @@ interface StoredHealth {
  */
 export type AttemptTrigger = 'schedule' | 'resent' | 'person' | 'test';
 
-/** An endpoint with the health that it had when a request began. */
-type EndpointWithHealth = EndpointIdentity & { readonly health: Health };
+/** An endpoint as it was when a request began. */
+interface EndpointWithHealth extends EndpointIdentity {
+  readonly health: Health;
+  /** The event type of the request's message. */
+  readonly type: string;
+  /** Whether the endpoint subscribed to that type. */
+  readonly is_subscribed: boolean;
+}
+
+/** Returns what a request means for an endpoint as it is stored now, or undefined if the request doesn't count. */
+type CurrentResult = (stored: StoredHealth) => RequestResult | undefined;
 
 /**
  * Counts how this process's overlapping requests to an endpoint have ended. The database can't tell their order,
@@ -157,8 +166,10 @@ export class EndpointHealth {
     isOvertaken: () => boolean,
   ): Promise<Outcome> {
     const isGone = outcome.kind === '410';
-    const currentResult = (): RequestResult | undefined =>
-      isOvertaken() || (trigger === 'person' && !isGone)
+    const hasUnsubscribed = ({ event_types }: StoredHealth): boolean =>
+      endpoint.is_subscribed && dropsTypes([endpoint.type], event_types);
+    const currentResult: CurrentResult = (stored) =>
+      isOvertaken() || (!isGone && (trigger === 'person' || hasUnsubscribed(stored)))
         ? undefined
         : {
             type: isGone ? 'gone' : 'failed',
@@ -168,7 +179,7 @@ export class EndpointHealth {
           };
     try {
       const current = await this.healthLoader.load(endpoint.id);
-      const isChange = current && this.healthAfter(current, currentResult()) !== current.health;
+      const isChange = current && this.healthAfter(current, currentResult(current)) !== current.health;
       const health = isChange ? await this.updateHealth(endpoint, currentResult) : current?.health;
       if (!health) return outcome;
       if (health.version !== endpoint.health.version) return afterRepair;
@@ -190,17 +201,14 @@ export class EndpointHealth {
    *
    * @returns the new health, or undefined if the endpoint was removed
    */
-  private updateHealth(
-    endpoint: EndpointIdentity,
-    currentResult: () => RequestResult | undefined,
-  ): Promise<Health | undefined> {
+  private updateHealth(endpoint: EndpointIdentity, currentResult: CurrentResult): Promise<Health | undefined> {
     return this.endpointMutex.run(endpoint.id, async () => {
       for (;;) {
         const current = await this.healthLoader.load(endpoint.id);
         if (!current) return undefined;
-        const next = this.healthAfter(current, currentResult());
+        const next = this.healthAfter(current, currentResult(current));
         if (next === current.health) return next;
-        if (!(await this.writeHealth(endpoint, current.health, next))) continue;
+        if (!(await this.writeHealth(endpoint, current, next))) continue;
         if (isRepair(current.health, next)) {
           await this.lanes.restart({ channel: webhooksChannel, tenant: endpoint.tenant, lane: endpoint.id });
         }
@@ -213,11 +221,11 @@ export class EndpointHealth {
    * Writes an endpoint's health by compare-and-set. If the change warns or disables, the same transaction records an
    * event for the application's channels.
    *
-   * @returns false if another process changed the health first
+   * @returns false if another process changed the health or the subscription first
    */
-  private async writeHealth(endpoint: EndpointIdentity, before: Health, after: Health): Promise<boolean> {
-    const values = { id: endpoint.id, before: JSON.stringify(before), after: JSON.stringify(after) };
-    const event = healthChangeEvent(endpoint, before, after, this.disableAfterMs);
+  private async writeHealth(endpoint: EndpointIdentity, before: HealthRow, after: Health): Promise<boolean> {
+    const values = changeHealthValues(before, after);
+    const event = healthChangeEvent(endpoint, before.health, after, this.disableAfterMs);
     if (!event) {
       const changedRows = await this.seam.database.transaction((run) => run(changeHealthSql, values), 10_000);
       return changedRows.length > 0;

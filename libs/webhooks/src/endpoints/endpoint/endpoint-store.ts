@@ -16,7 +16,7 @@ import {
 import type { ChangeOrigin } from './endpoint-events';
 import type { DisabledReason, WebhookEndpoint } from './endpoint-views';
 import { type CustomerAction, type Health, isRepair, nextHealth } from './health';
-import { changeHealthSql, failsOnlyUnsubscribedSql, healthSql } from './health.sql';
+import { changeHealthSql, changeHealthValues, hasWantedFailuresSql, healthSql } from './health.sql';
 import { endOfOverlap, type EndpointScheme, type StoredSecret } from './secrets';
 import { dropsTypes, shownSubscription } from '../catalog/subscription';
 
@@ -363,14 +363,14 @@ export class EndpointStore {
   /** Whether a failing endpoint's new subscription drops all the types that have failed. */
   private async endsFailures(run: SqlRunner, row: EndpointRow, eventTypes: readonly string[]): Promise<boolean> {
     if (row.failing_since === null || !dropsTypes(row.event_types, eventTypes)) return false;
-    const values = { tenant: row.tenant, id: row.id, eventTypes };
-    const rows: { is_over: boolean | null }[] = await run(failsOnlyUnsubscribedSql, values);
-    return rows[0]!.is_over === true;
+    const values = { tenant: row.tenant, id: row.id, eventTypes, failingSince: row.failing_since.toISOString() };
+    const rows: { has_failures: boolean }[] = await run(hasWantedFailuresSql, values);
+    return !rows[0]!.has_failures;
   }
 
-  private async changeHealth(run: SqlRunner, { id, health, now }: CurrentRow, action: CustomerAction): Promise<Health> {
-    const next = nextHealth(health, action, now);
-    await run(changeHealthSql, { id, before: JSON.stringify(health), after: JSON.stringify(next) });
+  private async changeHealth(run: SqlRunner, row: CurrentRow, action: CustomerAction): Promise<Health> {
+    const next = nextHealth(row.health, action, row.now);
+    await run(changeHealthSql, changeHealthValues(row, next));
     return next;
   }
 

@@ -1,14 +1,17 @@
 import { NamedSql } from '../../../../queue/src';
-import { subscribesSql } from '../catalog/subscription';
-import { isFailedRequestSql } from '../log/attempt-statistics';
+import { maxCountedMissed, missedDeliveriesSql } from '../message/missed.sql';
+import type { Health } from './health';
 
 /** SQL for the `Health` of an endpoint `e`. */
 export const healthSql = `jsonb_build_object('version', e.version, 'disabledFor', e.disabled_reason,
          'failingSince', floor(extract(epoch FROM e.failing_since) * 1000), 'warnings', e.warnings)`;
 
-/** Writes an endpoint's health; no other statement does. Returns no row if the health has changed since it was read. */
+/**
+ * Writes an endpoint's health; no other statement does. Returns no row if the health or the subscription has changed
+ * since it was read.
+ */
 export const changeHealthSql = new NamedSql(
-  ['id', 'before', 'after'],
+  ['id', 'before', 'after', 'subscription'],
   (schema) => `
 UPDATE ${schema}.webhook_endpoints e
    SET version = n.version, warnings = n.warnings, disabled_reason = n."disabledFor",
@@ -19,23 +22,46 @@ UPDATE ${schema}.webhook_endpoints e
   FROM jsonb_to_record($after::text::jsonb)
     AS n (version integer, "disabledFor" text, "failingSince" float8, warnings integer)
  WHERE e.id = $id::text::uuid AND ${healthSql} = $before::text::jsonb
+   AND to_jsonb(e.event_types) = $subscription::text::jsonb
 RETURNING 1 AS changed`,
 );
 
-/** How many of an endpoint's newest attempts decide whether unsubscribing has ended its failures. */
-const maxCheckedAttempts = 1_000;
+/** What a change of an endpoint's health is based on. */
+export interface HealthRow {
+  readonly id: string;
+  readonly health: Health;
+  readonly event_types: readonly string[];
+}
 
-/** Tells whether all requests that an endpoint has failed since its last success had types outside a subscription. */
-export const failsOnlyUnsubscribedSql = new NamedSql(
-  ['tenant', 'id', 'eventTypes'],
+/** Returns the values of {@link changeHealthSql}. */
+export const changeHealthValues = (
+  { id, health, event_types }: HealthRow,
+  after: Health,
+): Record<'id' | 'before' | 'after' | 'subscription', string> => ({
+  id,
+  before: JSON.stringify(health),
+  after: JSON.stringify(after),
+  subscription: JSON.stringify(event_types),
+});
+
+/** The SQL expressions for the endpoint of {@link hasWantedFailuresSql}, with its new subscription. */
+const changedEndpoint = { endpoint: '$id', tenant: '$tenant', subscription: '$eventTypes::text[]' };
+const failedSinceFirstFailure = {
+  failedFrom: '$failingSince::timestamptz',
+  failedUntil: 'NULL::timestamptz',
+  asOf: 'NULL::timestamptz',
+};
+
+/**
+ * Tells whether a failing endpoint has missed a message of a subscription after an attempt. It reads the deliveries,
+ * because a claim counts its attempt before the request, while the log of attempts is written later and can have gaps.
+ * A backlog that is too long to check counts as failing.
+ */
+export const hasWantedFailuresSql = new NamedSql(
+  ['tenant', 'id', 'eventTypes', 'failingSince'],
   (schema) => `
-WITH newest AS MATERIALIZED (
-  SELECT * FROM ${schema}.webhook_attempts a
-   WHERE a.endpoint_id = $id ORDER BY a.message_id DESC, a.started_at DESC LIMIT ${maxCheckedAttempts})
-SELECT bool_and(NOT ${subscribesSql('m.type', '$eventTypes::text[]')}) AS is_over
-  FROM newest a
- CROSS JOIN LATERAL (
-    SELECT m.type FROM ${schema}.webhook_messages m WHERE m.tenant = $tenant AND m.id = a.message_id LIMIT 1) m
- WHERE ${isFailedRequestSql}
-   AND a.started_at >= (SELECT coalesce(max(started_at), '-infinity') FROM newest WHERE status BETWEEN 200 AND 299)`,
+SELECT (SELECT count(*) FILTER (WHERE d.attempts > 0) > 0 OR count(*) > ${maxCountedMissed}
+          FROM (${missedDeliveriesSql(schema, 'waiting', 'd.attempts', changedEndpoint)}) d)
+       OR EXISTS (${missedDeliveriesSql(schema, 'failed', '', { ...changedEndpoint, times: failedSinceFirstFailure })})
+       AS has_failures`,
 );

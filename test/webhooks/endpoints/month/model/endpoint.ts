@@ -95,8 +95,8 @@ export class Endpoint {
   }
 
   /**
-   * Ends the countdown to disabling, which is only right if no type that is still wanted has failed since the last
-   * success.
+   * Ends the countdown to disabling, which is only right if no message that is still wanted has failed since the last
+   * success. Tests and skipped messages are not wanted.
    */
   unsubscribedFromFailures(): void {
     if (this.failingSince === undefined || this.disabled) return;
@@ -104,7 +104,8 @@ export class Endpoint {
       ({ answer, startedAt, isLost }) => !isAccepted(answer) && !isLost && startedAt > this.acceptedAt,
     );
     const wanted = failures.find(
-      ({ copy, endedAt }) => endedAt >= this.failingSince! && this.subscribesTo(copy.message.type),
+      ({ copy, endedAt }) =>
+        endedAt >= this.failingSince! && copy.isWanted && (copy.state === 'waiting' || copy.isMissed),
     );
     must(!wanted, `The countdown of ${this.name} has ended, although ${wanted?.copy.name} has failed.`);
     this.failingSince = undefined;
@@ -135,7 +136,7 @@ export class Endpoint {
     if (pause > 0) this.heldUntil = Math.max(this.heldUntil, now + Math.min(pause, longestPause));
     if (this.disabled || startedAt < this.acceptedAt) return;
     if (answer.status === 410) return this.disable('gone');
-    if (isAskedFor) return;
+    if (isAskedFor || !copy.isWanted) return;
     const failingFor = startedAt - (this.failingSince ??= now);
     const warnings = warnAfter.filter((after) => failingFor >= after).length;
     // No endpoint is disabled without a warning, even if nothing was sent to it for days.
