@@ -294,7 +294,13 @@ it('a failed message that was sent again no longer counts as failed', async () =
 it('messages are found by type, endpoint, state and time, page by page', async () => {
   const tenant = await newTenant();
   const { own, endpoint } = tenant;
-  const ids = await Promise.all(Array.from({ length: 60 }, () => publish(tenant.tenant)));
+  const ids: string[] = [];
+  // The messages go one by one, because on a busy machine 60 TLS handshakes at once outlast a webhook's 3 s to connect.
+  while (ids.length < 60) {
+    const id = await publish(tenant.tenant);
+    await until('it has arrived', () => requestsOf(id).length > 0);
+    ids.push(id);
+  }
   await logged(tenant, 50);
   await until('all are accepted', async () => (await own.messages({ state: 'waiting' })).items.length === 0);
   const first = await own.messages({ type: 'order.paid', endpoint: endpoint.id, state: 'accepted' });
