@@ -1,8 +1,9 @@
 import { SchemaNameError } from '../errors';
 import { firstLayoutStep, hasFirstLayout } from './0004-first-layout';
+import { allFunctions, installFunctions } from './functions.sql';
 import { blocksWriters, combine, type Wait, waitForTables } from './locks.sql';
 import type { Locks, MigrationStep } from './step';
-import { migrationSteps } from './steps';
+import { currentVersion, migrationSteps } from './steps';
 
 /**
  * Quotes a schema name for SQL.
@@ -55,8 +56,17 @@ export function actionsOf(
     waits.push(...sometimes, waitFor(always, step.locksOnlyIf));
   }
   const record = `INSERT INTO ${quoted}.schema_migrations (version, name) VALUES (${step.version}, '${step.name}') ON CONFLICT DO NOTHING`;
-  return [...waits, ...step.up(quoted), record];
+  // Only the newest step installs all functions. A process that finds newer tables applies no step, and so never brings
+  // back older functions.
+  const functions = step.version === currentVersion ? [installFunctions(quoted, allFunctions)] : [];
+  return [...waits, ...statementsOfStep(quoted, step), ...functions, record];
 }
+
+/** A step's own statements, after the functions that they need. */
+export const statementsOfStep = (quoted: string, step: MigrationStep): string[] => [
+  ...(step.functions ? [installFunctions(quoted, step.functions)] : []),
+  ...step.up(quoted),
+];
 
 /**
  * SQL condition. Unlike `to_regclass`, it sees a table that was created while this transaction waited for another

@@ -1,3 +1,5 @@
+import type { FunctionName } from './functions.sql';
+
 /** One migration of the libraries' schema. Released steps never change. */
 export interface MigrationStep {
   /** Consecutive, starting at 1. */
@@ -15,6 +17,12 @@ export interface MigrationStep {
   >;
   /** SQL condition without which it takes no locks. @internal */
   readonly locksOnlyIf?: string;
+  /**
+   * The functions that its statements need, such as that of a new trigger. The runner installs their files first.
+   *
+   * @internal
+   */
+  readonly functions?: readonly FunctionName[];
   /** Returns the SQL statements, in order. `schema` is already quoted. */
   up(schema: string): readonly string[];
 }

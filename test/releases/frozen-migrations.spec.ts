@@ -1,15 +1,23 @@
 import type { MigrationStep } from 'nest-deliveries/migrations';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { functionFiles } from '../../migrations/deliveries/functions.generated';
 import { migrationSteps } from '../../migrations/deliveries/steps';
 import { type Release, releases } from '../support/releases/checkout';
 import { fixtureFile, readFixture } from './support/fixture';
 
 const frozenStatementsOf = (step: MigrationStep): readonly string[] => step.up('"deliveries"');
 
+const digestOf = (value: unknown): string =>
+  createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 32);
+
+/** The release up to which the steps are frozen, and the digest of its files in migrations/functions. */
+const frozenAt = { release: '2.0.0', functions: 'none' };
+
 /**
- * Version, name and digest of the SQL of every migration. Add the line of a new migration, which the failing test
- * prints. Never change a line: databases that have this version won't run it again. Write another migration instead.
+ * Version, name and digest of the SQL of every released step. Never change a line: databases that have this version
+ * won't run it again. Write another migration instead.
  */
 const frozen: string[] = [
   '1 DeliveriesCreateQueue1764460800000 eb92dbee7ccb49b1bcbc66c2a4848943',
@@ -91,14 +99,21 @@ const frozen: string[] = [
   '77 DeliveriesOrderDedupeKeys1771286400000 d5a419abcc9d3b36a45ae5e4fd569203',
 ];
 
-it('no migration has changed, and each is frozen', () => {
-  const lines = migrationSteps.map((step) => {
-    const digest = createHash('sha256')
-      .update(JSON.stringify(frozenStatementsOf(step)))
-      .digest('hex');
-    return `${step.version} ${step.name} ${digest.slice(0, 32)}`;
-  });
-  expect(lines).toEqual(frozen);
+const lines = migrationSteps.map((step) => `${step.version} ${step.name} ${digestOf(frozenStatementsOf(step))}`);
+
+it('no released step has changed', () => {
+  expect(lines.slice(0, frozen.length)).toEqual(frozen);
+});
+
+it('a changed file of migrations/functions has a new step, without which no upgrade would install it', () => {
+  const hasChanged = digestOf(functionFiles) !== frozenAt.functions;
+  expect({ hasChanged, hasNewStep: lines.length > frozen.length }).not.toEqual({ hasChanged: true, hasNewStep: false });
+});
+
+it('a new release freezes its steps and its functions; copy them from the difference', () => {
+  const { version } = JSON.parse(readFileSync(join(__dirname, '../../package.json'), 'utf8'));
+  const released = { frozenAt: { release: version, functions: digestOf(functionFiles) }, frozen: lines };
+  expect({ frozenAt, frozen }).toMatchObject(version === frozenAt.release ? {} : released);
 });
 
 it('versions are consecutive, and TypeORM runs them in the same order', () => {

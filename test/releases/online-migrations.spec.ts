@@ -1,4 +1,5 @@
 import { applyMigrations, currentVersion, type MigrationStep } from 'nest-deliveries/migrations';
+import { statementsOfStep } from '../../migrations/deliveries/plan';
 import { migrationSteps } from '../../migrations/deliveries/steps';
 import { lastRelease } from '../support/releases/checkout';
 import type { TestDatabase } from '../support/test-database';
@@ -63,7 +64,7 @@ async function effectsOf(step: MigrationStep): Promise<Effects> {
   await database.query('COMMIT; BEGIN');
   try {
     const before = await tables();
-    for (const statement of step.up('"deliveries"')) await database.query(statement);
+    for (const statement of statementsOfStep('"deliveries"', step)) await database.query(statement);
     const after = await tables();
     const effects: Effects = { locks: {}, reads: [] };
     for (const { oid, name, file, scans } of before) {
