@@ -11,15 +11,7 @@ import type { Readings } from './shop';
 type Differences = Record<string, [released: unknown, today: unknown]>;
 
 /** The cases whose readings differ on purpose. Empty this list when you add a release. */
-const intended: Partial<Record<CaseName, Differences>> = {
-  'a relay in url that refuses the recipient of an email with a copy': { accountant: [0, 1] },
-  'scripts of operators': {
-    'cancel --handler cmr --dry-run: stderr': [
-      'deliveries: No handler "cmr" is known (did you mean "crm"?), so no delivery is selected.\n',
-      'nest-deliveries: No handler "cmr" is known (did you mean "crm"?), so no delivery is selected.\n',
-    ],
-  },
-};
+const intended: Partial<Record<CaseName, Differences>> = {};
 
 jest.setTimeout(600_000);
 const starts = [useRelease(lastRelease), useRelease('today')];

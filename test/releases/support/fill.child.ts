@@ -19,6 +19,7 @@ import {
   withHousekeeping,
   withInvoices,
   withPartialRetries,
+  withPayouts,
   withStories,
   withStudio,
 } from '../../support/releases/checkout';
@@ -238,6 +239,10 @@ async function main(): Promise<void> {
 
   if (withCatchUps.includes(release)) {
     await (require('./fill-outage') as typeof import('./fill-outage')).fillOutage(url, query, expected);
+  }
+
+  if (withPayouts.includes(release)) {
+    await (require('./fill-payouts') as typeof import('./fill-payouts')).fillPayouts(url, query, expected);
   }
 
   if (withStories.includes(release)) {

@@ -7,10 +7,11 @@ import { until } from '../../support/until';
 import { backOffice, effectsSql, effectsTable, senders, store } from './back-office';
 import { bookings, messageOf, subscribe } from './bookings';
 import { emailQueueOf, type View, viewCounter } from './campaign';
-import { type Release, withCatchUps, withHousekeeping, withStudio } from '../../support/releases/checkout';
+import { type Release, withCatchUps, withHousekeeping, withPayouts, withStudio } from '../../support/releases/checkout';
 import { copyOfRestored, type Message, moveTimes, readFixture, readRows, restore, type Rows } from './fixture';
 import { housekeeping } from './housekeeping';
 import { Letters, withFormat } from './moved';
+import { payouts } from './payouts';
 import { startReceiver } from './receiver';
 import { saleEvents } from './release-api';
 import { describeSchema } from './schema';
@@ -65,6 +66,7 @@ export async function installationOf(release: Release, template?: TestDatabase) 
   if (withCatchUps.includes(release)) {
     providers.push(shipping((parcel) => void handled.push(messageOf('shipping', parcel))));
   }
+  if (withPayouts.includes(release)) providers.push(payouts((to, job) => void handled.push(messageOf(to, job))));
   if (fixture.moved) providers.push(Letters);
   if (fixture.campaign) providers.push(viewCounter(handled, batchCalls));
   if (fixture.backOffice) await database.query(effectsTable);
@@ -118,9 +120,13 @@ export async function installationOf(release: Release, template?: TestDatabase) 
   }
 
   /** An application that migrates at startup also reports itself. */
-  const isReportOfNewProcess = (table: string, row: Rows[string][number]): boolean =>
-    ['delivery_applications', 'delivery_processes', 'delivery_retentions'].includes(table) &&
-    !rowsBefore.delivery_processes?.some(({ id }) => id === (row.id ?? row.process_id));
+  function isReportOfNewProcess(table: string, row: Rows[string][number]): boolean {
+    if (table === 'delivery_applications') {
+      return !rowsBefore[table]?.some(({ application }) => application === row.application);
+    }
+    const isReport = ['delivery_processes', 'delivery_retentions'].includes(table);
+    return isReport && !rowsBefore.delivery_processes?.some(({ id }) => id === (row.id ?? row.process_id));
+  }
 
   return {
     fixture,

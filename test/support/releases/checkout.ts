@@ -19,6 +19,7 @@ export const releases = {
   '1.7.0': '4603e0a03c43b70e8c706db2c6f7abf39c5d20c6',
   '1.8.0': 'b84d6abb8e4f7de843af9aecf4b209dbb604a9e9',
   '1.9.0': 'eef31e3cf4ae1e001d2ab6a78c79128113cad0fb',
+  '2.0.0': '66462f178abe7039cf0df1b574d295e707c1575c',
 } as const;
 
 export type Release = keyof typeof releases;
@@ -54,6 +55,9 @@ export const withInvoices = withPartialRetries.slice(1);
 
 /** The releases that catch up after an outage, which `shipping.ts` uses. */
 export const withCatchUps = withInvoices.slice(1);
+
+/** The releases with `perSecondPerTenant` and `dedupeUntil`, which `payouts.ts` uses. */
+export const withPayouts = withCatchUps.slice(2);
 
 const root = join(__dirname, '..', '..', '..');
 /** Inside the repository, so that a release finds today's `node_modules`. */
