@@ -4,5 +4,7 @@ import type { MigrationStep } from './step';
 export const functionFilesStep: MigrationStep = {
   version: 78,
   name: 'DeliveriesInstallFunctions1771372800000',
+  // The functions that later steps install for their triggers may call these.
+  functions: ['caller', 'caller_may_report'],
   up: () => [],
 };

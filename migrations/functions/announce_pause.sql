@@ -1,4 +1,6 @@
 -- Delays a pause of handlers until no process relies on an earlier result of closed_handlers.
+--
+-- It takes the advisory lock that closed_handlers tries.
 CREATE OR REPLACE FUNCTION @schema@.announce_pause()
 RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER

@@ -1,4 +1,7 @@
 -- The handlers that must not start without a claim. An empty name stands for all.
+--
+-- A pause holds the advisory lock until it commits. The last condition recognises a copy of the database, and a test
+-- compares it with that of the claims.
 CREATE OR REPLACE FUNCTION @schema@.closed_handlers(event_type text)
 RETURNS text[]
 LANGUAGE plpgsql SECURITY DEFINER

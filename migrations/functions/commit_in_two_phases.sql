@@ -1,4 +1,7 @@
 -- Makes Citus commit this transaction in two phases if it also writes to another node.
+--
+-- Citus does not count ordinary tables when it chooses how to commit, so the rows of the queue could be lost after
+-- another node has committed. An empty insert into a distributed table makes it use two phases.
 CREATE OR REPLACE FUNCTION @schema@.commit_in_two_phases()
 RETURNS trigger
 LANGUAGE plpgsql

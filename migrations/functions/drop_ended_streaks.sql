@@ -9,7 +9,7 @@ SET jit = off
 AS $$
 DECLARE dropped integer;
 BEGIN
-  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'DELETE') THEN RETURN 0; END IF;
+  IF NOT has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'DELETE') THEN RETURN 0; END IF;
   DELETE FROM @schema@.delivery_streaks WHERE delivery_id = ANY (ARRAY (
     SELECT s.delivery_id FROM @schema@.delivery_streaks s WHERE ((SELECT d.status FROM @schema@.deliveries d WHERE d.id = s.delivery_id) IN ('pending', 'failed')) IS NOT TRUE
      LIMIT most FOR UPDATE SKIP LOCKED));

@@ -1,4 +1,6 @@
 -- Keeps messages and stacks only for the last three attempts of a delivery.
+--
+-- It runs as its owner, because workers have no right to update attempts.
 CREATE OR REPLACE FUNCTION @schema@.drop_older_details()
 RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER

@@ -1,4 +1,7 @@
 -- Deletes the names of an event that a purge has emptied.
+--
+-- If the statistics call a table empty, the planner finds a walk through its second index as cheap as a look-up in the
+-- primary key. So each statement asks for the order of the primary key, and sorting is off.
 CREATE OR REPLACE FUNCTION @schema@.drop_purged_subjects()
 RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER

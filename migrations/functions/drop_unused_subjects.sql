@@ -1,5 +1,8 @@
 -- Deletes a name with its last delivery. The subject of an event stays while it leads to a repeat or to what its
 -- handlers have recorded, and that of a queued email as long as its event.
+--
+-- If the statistics call a table empty, the planner finds a walk through its second index as cheap as a look-up in the
+-- primary key. So each statement asks for the order of the primary key, and sorting is off.
 CREATE OR REPLACE FUNCTION @schema@.drop_unused_subjects()
 RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER

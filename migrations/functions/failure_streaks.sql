@@ -8,6 +8,6 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 BEGIN
-  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'SELECT') THEN RETURN; END IF;
+  IF NOT has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'SELECT') THEN RETURN; END IF;
   RETURN QUERY SELECT s.* FROM @schema@.delivery_streaks s WHERE s.channel = of_channel AND (SELECT d.status FROM @schema@.deliveries d WHERE d.id = s.delivery_id) = 'pending' LIMIT most;
 END $$;

@@ -1,5 +1,9 @@
 -- Gives each subscribed handler an incoming delivery. It runs at the commit, so that ordinals follow the order of
 -- commits.
+--
+-- A delivery that moves to the incoming channel loses its dedupe key until it is prepared. Keys are unique only within
+-- a channel, so a repeat would otherwise fail its commit. libs/queue/src/upkeep/incoming/README.md explains the whole
+-- path.
 CREATE OR REPLACE FUNCTION @schema@.fan_out()
 RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER

@@ -1,5 +1,10 @@
 -- Whether an endpoint has a learned rate or uses up its own, or the emails of a channel have just waited for a rate
 -- limit.
+--
+-- It runs as its owner, because a role that doesn't send webhooks may have no rights on webhook_paces.
+--
+-- An endpoint uses up its own rate if its first free permit is at most three intervals old. At a high rate that permit
+-- must lie ahead, because workers that can't keep up also take permits every few milliseconds.
 CREATE OR REPLACE FUNCTION @schema@.is_paced(of_channel text, of_lane text)
 RETURNS boolean
 LANGUAGE plpgsql STABLE SECURITY DEFINER

@@ -1,4 +1,7 @@
 -- Begins the id of a purge with the hash of one of its values, by which was_purged finds it.
+--
+-- The primary key thereby serves as an index of values. It prefers the value with the fewest purges, because all may
+-- share one, such as type: 'user'. A purge without values begins with zeros.
 CREATE OR REPLACE FUNCTION @schema@.key_purge()
 RETURNS trigger
 LANGUAGE plpgsql

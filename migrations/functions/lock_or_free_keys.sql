@@ -1,5 +1,14 @@
 -- Frees the dedupe keys of these drafts whose deliveries have ended. Returns the other drafts with their deliveries,
 -- and keeps those from starting until the commit.
+--
+-- It serves the handler option dedupeUntil: 'ended'. The recorder frees a key, and not the worker. It runs as its
+-- owner, because a role that only records can neither lock nor update a delivery.
+-- - A failed delivery with an ordering key keeps its dedupe key, because it blocks until an operator retries or cancels
+--   it. The conditions are written so that no index matches.
+-- - A delivery that waits is locked FOR KEY SHARE. Claims pass it over until the repeat has committed, and repeats
+--   don't wait for each other. A running delivery isn't locked, because its outcome would have to wait.
+-- - Each key is settled before the next, in the order in which keys are inserted, so that two calls can't deadlock.
+-- - A delivery that loses its key has the id of the newer one in dedupe_digest.
 CREATE OR REPLACE FUNCTION @schema@.lock_or_free_keys(drafts json)
 RETURNS TABLE (draft_id uuid, holder_id uuid)
 LANGUAGE plpgsql STRICT SECURITY DEFINER ROWS 1
@@ -11,7 +20,7 @@ DECLARE
   draft record;
   holder record;
 BEGIN
-  IF NOT has_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'dedupe_key', 'INSERT') THEN
+  IF NOT has_column_privilege(@schema@.caller(), '@schema@.deliveries', 'dedupe_key', 'INSERT') THEN
     RAISE insufficient_privilege USING MESSAGE = 'Only a role that may record dedupe keys can lock or free one.';
   END IF;
   FOR draft IN

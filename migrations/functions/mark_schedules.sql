@@ -8,7 +8,7 @@ SET jit = off
 AS $$
 DECLARE n record;
 BEGIN
-  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'UPDATE') THEN RETURN; END IF;
+  IF NOT has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'UPDATE') THEN RETURN; END IF;
   FOR n IN
     SELECT * FROM jsonb_to_recordset(marks) AS m (channel text, name text, version bigint, mark text, "offBy" text) ORDER BY m.channel, m.name
   LOOP

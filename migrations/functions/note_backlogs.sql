@@ -1,4 +1,7 @@
 -- Updates may_have_backlog, which handlers of gaveUp and emailSent always have. Processes call it with each report.
+--
+-- No index finds the rows of a handler by its name. So it reads the table once, and updates only the handlers that have
+-- changed, by primary key.
 CREATE OR REPLACE FUNCTION @schema@.note_backlogs()
 RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER
@@ -9,12 +12,7 @@ SET jit = off
 AS $$
 DECLARE handler record; changed text;
 BEGIN
-  IF NOT (has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'UPDATE')
-       OR ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'INSERT'))
-       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
-                     AND (has_any_column_privilege(granted.oid, '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(granted.oid, '@schema@.deliveries', 'INSERT'))))) THEN RETURN; END IF;
+  IF NOT @schema@.caller_may_report() THEN RETURN; END IF;
   FOR handler IN
     SELECT h.channel, array_agg(h.destination) AS destinations, array_agg(h.may_have_backlog) AS noted, bool_or(h.subscribed OR starts_with(h.type, 'gave_up:') IS TRUE OR starts_with(h.type, 'email_sent:') IS TRUE) OR (
         SELECT true FROM @schema@.deliveries i

@@ -10,7 +10,7 @@ SET jit = off
 AS $$
 DECLARE handler text;
 BEGIN
-  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'DELETE') THEN
+  IF NOT has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'DELETE') THEN
     RAISE EXCEPTION 'permission denied for table deliveries' USING ERRCODE = 'insufficient_privilege';
   END IF;
   FOR handler IN SELECT DISTINCT h.name FROM @schema@.delivery_handlers h WHERE h.channel = of_channel LOOP

@@ -1,4 +1,6 @@
 -- Notes deleted deliveries in delivery_removals, for clean-up and for replays.
+--
+-- It is a trigger, because operators also delete deliveries by hand.
 CREATE OR REPLACE FUNCTION @schema@.note_removals()
 RETURNS trigger
 LANGUAGE plpgsql

@@ -8,7 +8,7 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 BEGIN
-  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'DELETE') THEN
+  IF NOT has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'DELETE') THEN
     RAISE EXCEPTION 'permission denied for table deliveries' USING ERRCODE = 'insufficient_privilege';
   END IF;
   RETURN QUERY SELECT m.recipient, m.purged_at FROM @schema@.delivery_purges m WHERE m.channel = of_channel AND m.purged_at >= since;

@@ -1,4 +1,6 @@
 -- Moves the streak of a replaced delivery to the newer one, and adds its failed attempts.
+--
+-- A streak counts only while its delivery is unfinished, so a success writes nothing.
 CREATE OR REPLACE FUNCTION @schema@.pass_on_failures()
 RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER

@@ -1,5 +1,8 @@
 -- Adds the triggers and the distributed table that make commits atomic on Citus. Call it again if Citus or its first
 -- worker came after the migration.
+--
+-- Only the coordinator can distribute a table. The table has its own schema, because Citus would copy that of a queue
+-- to every node. The settings are restored for the migrations that follow in the transaction.
 CREATE OR REPLACE FUNCTION @schema@.prepare_for_citus()
 RETURNS void
 LANGUAGE plpgsql

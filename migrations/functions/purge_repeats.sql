@@ -8,7 +8,7 @@ SET jit = off
 AS $$
 DECLARE hashed CONSTANT jsonb := @schema@.hashed_recipient(person);
 BEGIN
-  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'DELETE') THEN
+  IF NOT has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'DELETE') THEN
     RAISE EXCEPTION 'permission denied for table deliveries' USING ERRCODE = 'insufficient_privilege';
   END IF;
   RETURN QUERY SELECT r.event_id FROM @schema@.delivery_repeats r WHERE r.channel = of_channel AND r.recipient @> hashed;

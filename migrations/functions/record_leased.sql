@@ -1,5 +1,8 @@
 -- For the recorder: stores one event for handlers, and leases its deliveries if they may run. Skips the check of pauses
 -- if checked_in names this database.
+--
+-- All arguments are text, because clients encode other types differently. libs/queue/src/recording/lease/README.md
+-- explains why it is safe to skip the check.
 CREATE OR REPLACE FUNCTION @schema@.record_leased(
   token text, event_id text, event_type text, event_payload text, actor text, id_list text, lane_list text,
   destination_list text, traceparent text, claim_token text, lease_ms text, checked_in text

@@ -1,4 +1,9 @@
 -- For the recorder: stores lists of events and deliveries.
+--
+-- The lists are JSON arrays of rows whose values are text, and their rows get rising times. With payload_of, a row
+-- names an earlier one with the same payload, so that an event for ten handlers is not sent eleven times.
+--
+-- It returns null if the transaction or savepoint of the token has ended. A null token is always valid.
 CREATE OR REPLACE FUNCTION @schema@.record_many(token text, new_events text, new_deliveries text)
 RETURNS text
 LANGUAGE plpgsql

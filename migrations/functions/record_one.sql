@@ -1,4 +1,9 @@
 -- For the recorder: stores one event with one delivery.
+--
+-- All arguments are text, because clients encode other types differently. It returns null if the transaction or
+-- savepoint of the token has ended. A null token is always valid.
+--
+-- PostgreSQL keeps the plans of a function for the session, also behind a pooler and for clients that prepare nothing.
 CREATE OR REPLACE FUNCTION @schema@.record_one(
   token text, event_id text, event_type text, event_payload text, actor text, id text, channel text, destination text,
   recipient text, payload text, lane text, tenant text, ordering_key text, ordinal text, traceparent text,

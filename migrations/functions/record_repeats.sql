@@ -8,7 +8,7 @@ SET jit = off
 AS $$
 DECLARE listed record;
 BEGIN
-  IF NOT has_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'dedupe_key', 'INSERT') THEN
+  IF NOT has_column_privilege(@schema@.caller(), '@schema@.deliveries', 'dedupe_key', 'INSERT') THEN
     RAISE insufficient_privilege USING MESSAGE = 'Only a role that may record dedupe keys can record a repeat.';
   END IF;
   WITH given AS (

@@ -1,4 +1,6 @@
 -- Stores names, and the cause of those events that exist. Returns answer, and does nothing if it is null.
+--
+-- The answer is that of the function that wrote the events, so that one statement calls both.
 CREATE OR REPLACE FUNCTION @schema@.record_story(
   answer text, names text, event_ids text, cause_event text, cause_delivery text
 )
@@ -10,8 +12,8 @@ SET plan_cache_mode = force_generic_plan
 AS $$
 BEGIN
   IF answer IS NULL THEN RETURN NULL; END IF;
-  IF NOT (has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'INSERT')) THEN
+  IF NOT (has_any_column_privilege(@schema@.caller(), '@schema@.events', 'INSERT')
+       OR has_any_column_privilege(@schema@.caller(), '@schema@.deliveries', 'INSERT')) THEN
     RAISE insufficient_privilege USING MESSAGE = 'Only a role that may record events can call this function.';
   END IF;
   IF names IS NOT NULL THEN

@@ -5,8 +5,8 @@ LANGUAGE plpgsql STRICT SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-  IF NOT (has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'INSERT')) THEN
+  IF NOT (has_any_column_privilege(@schema@.caller(), '@schema@.events', 'INSERT')
+       OR has_any_column_privilege(@schema@.caller(), '@schema@.deliveries', 'INSERT')) THEN
     RAISE insufficient_privilege USING MESSAGE = 'Only a role that may record events can call this function.';
   END IF;
   INSERT INTO @schema@.delivery_subjects VALUES (event_id::uuid, delivery_id::uuid, kind, name);

@@ -1,4 +1,9 @@
 -- Refuses a delivery with an invalid value, and gives a new one its lane as the default tenant.
+--
+-- PostgreSQL parses and plans CHECK constraints for each statement, but the expressions of a function only once per
+-- connection. Each transaction still pays for every expression that it reaches, so the outer conditions skip rules that
+-- most rows do not need. The limits of JSON are twice what the recorder accepts, and 200 levels take more than 400
+-- bytes.
 CREATE OR REPLACE FUNCTION @schema@.refuse_delivery()
 RETURNS trigger
 LANGUAGE plpgsql

@@ -1,4 +1,7 @@
 -- Refuses an event with an invalid value, and stores in empty_payload what an empty payload stands for.
+--
+-- The recorder passes null for an event without a payload. This trigger sets empty_payload, so roles need no right on
+-- that column.
 CREATE OR REPLACE FUNCTION @schema@.refuse_event()
 RETURNS trigger
 LANGUAGE plpgsql

@@ -8,7 +8,7 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 BEGIN
-  IF NOT has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'SELECT') THEN RETURN; END IF;
+  IF NOT has_any_column_privilege(@schema@.caller(), '@schema@.deliveries', 'SELECT') THEN RETURN; END IF;
   RETURN QUERY SELECT r.id, r.channel, r.handler, r.first_delivery_id FROM @schema@.delivery_repeats r WHERE r.event_id = event;
   -- Processes of 1.7.0 store only the removal of a delivery that the event doesn't list. A purge leaves the same.
   RETURN QUERY

@@ -7,12 +7,7 @@ SET jit = off
 AS $$
 DECLARE own @schema@.delivery_retentions;
 BEGIN
-  IF NOT (has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'UPDATE')
-       OR ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'INSERT'))
-       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
-                     AND (has_any_column_privilege(granted.oid, '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(granted.oid, '@schema@.deliveries', 'INSERT'))))) THEN RETURN; END IF;
+  IF NOT @schema@.caller_may_report() THEN RETURN; END IF;
   INSERT INTO @schema@.delivery_retentions (process_id, application, handlers, may_send, events_ms, started_at, seen_at)
   SELECT p.id, p.application, ARRAY (SELECT DISTINCT h.name FROM jsonb_to_recordset(p.handlers) AS h (name text)), p.may_send, ms, p.started_at, now()
     FROM @schema@.delivery_processes p WHERE p.id = process

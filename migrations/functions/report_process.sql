@@ -11,12 +11,7 @@ DECLARE
   own @schema@.delivery_processes;
   age float8;
 BEGIN
-  IF NOT (has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'UPDATE')
-       OR ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'INSERT'))
-       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
-                     AND (has_any_column_privilege(granted.oid, '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(granted.oid, '@schema@.deliveries', 'INSERT'))))) THEN RETURN false; END IF;
+  IF NOT @schema@.caller_may_report() THEN RETURN false; END IF;
   SELECT * INTO own FROM @schema@.delivery_processes p WHERE p.id = (report->>'id')::uuid;
   own.started_at := coalesce(own.started_at, now() - (report->>'age')::float8 * interval '1 ms');
   age := date_part('epoch', now() - own.started_at);
@@ -25,7 +20,7 @@ BEGIN
     (id, application, host, pid, version, library_version, application_schema, is_production, may_send, channels, handlers, recorded,
      started_at, seen_at, live_until, drained_at, stopped_at)
   SELECT r.id, left(r.application, 200), left(r.host, 200), r.pid, left(r.version, 100), left(r."libraryVersion", 100), left(r.schema, 200),
-         r."isProduction", has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'UPDATE'), r.channels,
+         r."isProduction", has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'UPDATE'), r.channels,
          (SELECT coalesce(jsonb_agg(to_jsonb(n) - 'settings'), '[]') FROM jsonb_to_recordset(report->'handlers') AS n (channel text, destination text, name text, type text, subscribed boolean, runs boolean, settings jsonb)),
          coalesce(own.recorded, '{}') || (
            SELECT coalesce(jsonb_object_agg(t.key, jsonb_build_object('first', coalesce((own.recorded->t.key->>'first')::float8, at), 'last', at)), '{}')

@@ -1,5 +1,8 @@
 -- Stores and returns has_shutdown_hooks for a process that has called report_process. Null means none yet, and becomes
 -- false unless another process of the application had them.
+--
+-- Without shutdown hooks, a restart looks like a crash. A process may enable them after its first report, and crash
+-- before its second. So if its application has had hooks, only the second report can say that they are missing.
 CREATE OR REPLACE FUNCTION @schema@.report_shutdown_hooks(process uuid, has_hooks boolean)
 RETURNS boolean
 LANGUAGE plpgsql SECURITY DEFINER
@@ -7,12 +10,7 @@ SET search_path = pg_catalog, pg_temp
 SET jit = off
 AS $$
 BEGIN
-  IF NOT (has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'UPDATE')
-       OR ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'INSERT'))
-       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
-                     AND (has_any_column_privilege(granted.oid, '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(granted.oid, '@schema@.deliveries', 'INSERT'))))) THEN RETURN coalesce(has_hooks, false); END IF;
+  IF NOT @schema@.caller_may_report() THEN RETURN coalesce(has_hooks, false); END IF;
   IF has_hooks IS NULL AND NOT EXISTS (
     SELECT FROM @schema@.delivery_processes p JOIN @schema@.delivery_processes o ON o.application = p.application
      WHERE p.id = process AND o.has_shutdown_hooks) THEN

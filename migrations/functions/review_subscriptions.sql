@@ -9,11 +9,7 @@ DECLARE
   own @schema@.delivery_processes;
   automatic jsonb;
 BEGIN
-  IF NOT ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'INSERT'))
-       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
-                     AND (has_any_column_privilege(granted.oid, '@schema@.events', 'INSERT')
-       OR has_any_column_privilege(granted.oid, '@schema@.deliveries', 'INSERT')))) THEN RETURN; END IF;
+  IF NOT @schema@.caller_may_report() THEN RETURN; END IF;
   SELECT * INTO own FROM @schema@.delivery_processes p WHERE p.id = process;
   -- Beside production, only production counts, so that a laptop leaves nothing behind.
   IF NOT FOUND OR NOT own.is_production AND EXISTS (SELECT FROM @schema@.delivery_processes p WHERE p.is_production) THEN RETURN; END IF;

@@ -7,7 +7,7 @@ SET search_path = pg_catalog, pg_temp
 SET jit = off
 AS $$
 BEGIN
-  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'UPDATE') THEN RETURN; END IF;
+  IF NOT has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'UPDATE') THEN RETURN; END IF;
   RETURN QUERY
   INSERT INTO @schema@.delivery_schedules AS s
          (channel, name, version, expression, time_zone, application, declared_at, last_at, next_at, off_at, skipped_at)

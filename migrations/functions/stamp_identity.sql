@@ -1,4 +1,6 @@
 -- Keeps database_identity.written_by equal to the xmin of its row.
+--
+-- That tells an upgrade in place from a restore.
 CREATE OR REPLACE FUNCTION @schema@.stamp_identity()
 RETURNS trigger
 LANGUAGE plpgsql

@@ -1,5 +1,9 @@
 -- Returns how many seats are free after this one, or -1 if none was free. ended: holders whose outcomes may not be
 -- stored yet.
+--
+-- Only taking a seat writes, so no count can drift after a crash. A cancel removes the token of a holder, but keeps its
+-- lease. A holder with an expired lease stays listed until its delivery is claimed again, because a process that was
+-- blocked can still renew it.
 CREATE OR REPLACE FUNCTION @schema@.take_seat(of_handler text, most integer, delivery uuid, token uuid, ended jsonb)
 RETURNS integer
 LANGUAGE plpgsql STRICT SECURITY DEFINER
@@ -10,7 +14,7 @@ SET jit = off
 AS $$
 DECLARE listed jsonb; kept jsonb; taken integer;
 BEGIN
-  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'UPDATE') THEN
+  IF NOT has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'UPDATE') THEN
     RAISE insufficient_privilege USING MESSAGE = 'Only a role that may send deliveries can take a seat.';
   END IF;
   LOOP

@@ -1,5 +1,8 @@
 -- Ends the subscriptions of a handler, except those of live processes, and marks it as retired if none runs it. Returns
 -- the event types of those that it ended.
+--
+-- The mark lets clean-up tell a retired handler from one that restarts. A process that runs the handler again removes
+-- it with its first report.
 CREATE OR REPLACE FUNCTION @schema@.unsubscribe_handler(handler text)
 RETURNS SETOF text
 LANGUAGE plpgsql SECURITY DEFINER
@@ -7,7 +10,7 @@ SET search_path = pg_catalog, pg_temp
 SET jit = off
 AS $$
 BEGIN
-  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'UPDATE') THEN
+  IF NOT has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'UPDATE') THEN
     RAISE EXCEPTION 'permission denied for table deliveries' USING ERRCODE = 'insufficient_privilege';
   END IF;
   UPDATE @schema@.delivery_handlers h SET settings = h.settings || '{"isRetired": true}'

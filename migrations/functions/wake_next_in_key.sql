@@ -1,4 +1,7 @@
 -- Wakes the next sleeping delivery of an ordering key when the one before it has ended or was deleted.
+--
+-- It takes another sleeper if the first is locked, because scans find the head of a key through any delivery that is
+-- awake. It waits only if all are locked.
 CREATE OR REPLACE FUNCTION @schema@.wake_next_in_key()
 RETURNS trigger
 LANGUAGE plpgsql

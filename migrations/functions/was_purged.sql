@@ -1,4 +1,7 @@
 -- Whether a purge of a channel has matched this recipient at or after a time.
+--
+-- A recipient that contains a purge has the value with whose hash key_purge has begun its id. So one range of ids for
+-- each value of the recipient finds all candidates.
 CREATE OR REPLACE FUNCTION @schema@.was_purged(of_channel text, person jsonb, since timestamptz)
 RETURNS boolean
 LANGUAGE plpgsql STRICT SECURITY DEFINER
@@ -10,7 +13,7 @@ SET enable_sort = off
 AS $$
 DECLARE hashed jsonb;
 BEGIN
-  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@schema@.deliveries', 'DELETE') THEN
+  IF NOT has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'DELETE') THEN
     RAISE EXCEPTION 'permission denied for table deliveries' USING ERRCODE = 'insufficient_privilege';
   END IF;
   PERFORM FROM @schema@.delivery_purges m WHERE m.purged_at >= since ORDER BY m.purged_at LIMIT 1;

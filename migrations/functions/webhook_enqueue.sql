@@ -1,6 +1,13 @@
 -- Records an event, unless its key exists or the quota is used up. Returns inserted, duplicate, conflict, full, unknown
 -- (no such namespace) or busy (other transactions locked all free counters for ten seconds, or made changes that this
 -- one cannot see). The transaction always stays usable.
+--
+-- It never waits for the lock of a counter, which could cause a deadlock. Each connection starts at a different
+-- counter, so transactions rarely compete for one.
+--
+-- Under READ COMMITTED, taking a counter can't fail, so it happens outside the block that catches errors. Each such
+-- block is a subtransaction, and a row that several of them have locked needs a multixact with all of them. The INSERT
+-- still needs the block, because it may wait for another transaction with the same key.
 CREATE OR REPLACE FUNCTION @schema@.webhook_enqueue(
   target text, target_channel text, event_key text, content text, message uuid, event uuid, sealed jsonb,
   lifetime float8, OUT outcome text, OUT message_id uuid

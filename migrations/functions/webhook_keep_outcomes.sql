@@ -1,4 +1,6 @@
 -- Copies the outcomes of deleted webhook deliveries into their messages.
+--
+-- It is a trigger, so that it also covers deletions by hand.
 CREATE OR REPLACE FUNCTION @schema@.webhook_keep_outcomes()
 RETURNS trigger
 LANGUAGE plpgsql

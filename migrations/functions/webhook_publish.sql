@@ -1,4 +1,13 @@
 -- Stores messages and their deliveries to the endpoints that subscribe to them: all, or none if a key is taken.
+--
+-- The call is { at, event, traceparent, messages: [{ id, tenant, type, key, subject, body }] }, where at is the time in
+-- the ids, in ms, and body is encrypted, in base64. It returns { now } and, unless at is off by more than 5 s, one of:
+-- - stored: the ids of the messages that have subscribers, with the numbers of all deliveries and of the ordered ones
+-- - taken: nothing was stored, because these messages have the keys of holders. It is empty if the keys are free by now
+--
+-- Keys are locked in sorted order, so that calls can't deadlock. Only a taken key needs the right to read messages.
+-- Each is then looked up by itself, with sorting off, because a plan for a small table would read all messages of the
+-- tenant.
 CREATE OR REPLACE FUNCTION @schema@.webhook_publish(call jsonb)
 RETURNS text
 LANGUAGE plpgsql

@@ -1,4 +1,10 @@
 -- Like webhook_publish, for one message.
+--
+-- Its simple statements take PostgreSQL a third fewer instructions. It leaves a wrong clock, a taken key and ordered
+-- endpoints to webhook_publish. The entries are the subscriptions that match the type.
+-- - Without home, it returns null if the transaction of the token has ended.
+-- - With home, it is the first statement of a call, and returns <xid>=<answer>. If the transaction hasn't written yet,
+--   or the database is not home, it only enters the transaction, and returns <xid> <home of this database>.
 CREATE OR REPLACE FUNCTION @schema@.webhook_publish_one(
   token text, home text, at_ms text, event text, span text, message text, owner text, kind text, entries text,
   once text, about text, sealed text

@@ -1,4 +1,11 @@
 -- At the commit, numbers the deliveries that webhook_order_at_commit has listed.
+--
+-- Its first call locks all keys of the transaction, in sorted order, and numbers all of its deliveries. The locks end
+-- after the transaction has become visible, so the ordinals of a key rise in commit order. Keys share 64 locks, which
+-- is the default of max_locks_per_transaction.
+--
+-- Ordinals start at the clock, in microseconds, because a snapshot of REPEATABLE READ may lack the last delivery. They
+-- never start below one that is visible, because the clock may have been set back.
 CREATE OR REPLACE FUNCTION @schema@.webhook_take_ordinals()
 RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER
