@@ -112,7 +112,7 @@ module.exports = {
     libraries('operations', ['monitoring', 'options', 'queue']),
     libraries('admin', ['operations', 'options', 'pages', 'queue']),
     libraries('handlers', ['monitoring', 'options', 'queue']),
-    libraries('deliveries', ['admin', 'handlers', 'monitoring', 'operations', 'options', 'pages', 'queue']),
+    libraries('deliveries', ['admin', 'handlers', 'monitoring', 'operations', 'options', 'queue']),
     libraries('commands', ['deliveries', 'operations', 'options', 'queue', 'webhooks']),
     libraries('outbound-http', ['options']),
     libraries('webhooks', [

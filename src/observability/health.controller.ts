@@ -1,7 +1,7 @@
 import { Controller, Get } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { HealthCheck, HealthCheckService, type HealthCheckResult } from '@nestjs/terminus';
-import { DeliveriesHealthIndicator, Uncached } from 'nest-deliveries';
+import { DeliveriesHealthIndicator } from 'nest-deliveries';
 import { EmailHealthIndicator } from 'nest-deliveries/email';
 
 @ApiTags('health')
@@ -16,7 +16,6 @@ export class HealthController {
   /** Liveness: checks nothing outside the process, since a restart would not fix it. */
   @Get('live')
   @HealthCheck()
-  @Uncached()
   live(): Promise<HealthCheckResult> {
     return this.health.check([() => this.deliveries.liveness()]);
   }
@@ -24,7 +23,6 @@ export class HealthController {
   /** Readiness: whether the process can handle requests. */
   @Get('ready')
   @HealthCheck()
-  @Uncached()
   ready(): Promise<HealthCheckResult> {
     return this.health.check([() => this.deliveries.readiness(), () => this.email.check()]);
   }

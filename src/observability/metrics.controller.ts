@@ -1,6 +1,6 @@
 import { Controller, Get, Header } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
-import { DeliveriesMetrics, Uncached } from 'nest-deliveries';
+import { DeliveriesMetrics } from 'nest-deliveries';
 
 /** Serves this application's own registry. The controller of PrometheusModule would serve the global one. */
 @ApiExcludeController()
@@ -10,7 +10,6 @@ export class MetricsController {
 
   @Get()
   @Header('content-type', 'text/plain; version=0.0.4; charset=utf-8')
-  @Uncached()
   show(): Promise<string> {
     return this.metrics.registry!.metrics();
   }

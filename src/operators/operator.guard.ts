@@ -39,9 +39,10 @@ export class OperatorGuard implements CanActivate {
   }
 }
 
-/** Options for the operators' routes. Anyone whom the guard accepts can see all payloads. */
+/** Options for the operators' routes. Anyone whom the guard accepts is an operator, and can see all payloads. */
 export const operatorRoutes = (guard: OperatorGuard): AdminOptions => ({
   guards: [guard],
+  isOperator: () => true,
   canSeePayload: () => true,
 });
 

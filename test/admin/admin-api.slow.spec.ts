@@ -58,6 +58,7 @@ class TokenGuard implements CanActivate {
 
 const admin: AdminOptions = {
   guards: [TokenGuard],
+  isOperator: () => true,
   imports: [TokensModule],
   dashboard: false,
   canSeePayload: ({ user }: { user?: { email: string } }) => Promise.resolve(user?.email === 'reader@example.com'),
@@ -81,13 +82,13 @@ afterAll(async () => {
 });
 
 async function serve(
-  options: AdminOptions | undefined,
+  options: Omit<AdminOptions, 'isOperator'> | undefined,
   prepare: (app: INestApplication) => void = () => {},
   platform?: Platform,
 ): Promise<string> {
   const module = await compileDeliveriesApp(database.url, [mail.type], {
     ...quiet,
-    ...(options && { admin: options }),
+    ...(options && { admin: { isOperator: () => true, ...options } }),
   });
   const app = createHttpApp(module, platform);
   opened.push(app);
@@ -492,7 +493,7 @@ describe('without', () => {
     [{ guards: [TokenGuard], decorators: ['admin'] }, /decorators must be a list of decorators/],
     [{ guards: [TokenGuard], gards: [] }, /there is no option "gards"; the nearest is "guards"/],
   ])('a guard, or with %j, it fails at startup', (options, message) => {
-    const made = (): unknown => DeliveriesModule.forRoot({ admin: options as never });
+    const made = (): unknown => DeliveriesModule.forRoot({ admin: { isOperator: () => true, ...options } as never });
     expect(made).toThrow(DeliveriesOptionsError);
     expect(made).toThrow(message);
   });
@@ -503,7 +504,7 @@ describe('without', () => {
         throw Object.assign(new Error("Cannot find module '@nestjs/swagger'"), { code: 'MODULE_NOT_FOUND' });
       });
       const { DeliveriesModule: alone } = jest.requireActual<typeof Library>('nest-deliveries');
-      expect(alone.forRoot({ admin: { guards: [TokenGuard] } }).controllers).toHaveLength(2);
+      expect(alone.forRoot({ admin: { guards: [TokenGuard], isOperator: () => true } }).controllers).toHaveLength(2);
     });
     jest.dontMock('@nestjs/swagger');
   });

@@ -6,7 +6,7 @@ import { quiet } from '../support/database/insert-deliveries';
 const fixture = useApp({ database: 'shared' });
 
 async function serve(environment: string | undefined): Promise<string> {
-  const admin = { guards: [{ canActivate: () => true }], signInPage: true, environment };
+  const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, signInPage: true, environment };
   const module = await compileDeliveriesApp(fixture.database.url, [], { ...quiet, admin });
   const app = fixture.keep(module.createNestApplication());
   await app.listen(0, '127.0.0.1');

@@ -65,11 +65,11 @@ describe('guards whose dependencies only their own module provides', () => {
     app = undefined;
   });
 
-  async function serve(admin: AdminOptions, modules: Type[] = [UsersModule]): Promise<string> {
+  async function serve(admin: Omit<AdminOptions, 'isOperator'>, modules: Type[] = [UsersModule]): Promise<string> {
     const module = await compileDeliveriesApp(database.url, [scriptedChannel({ name: 'mail', maxAge: '1d' }).type], {
       ...quiet,
       imports: modules,
-      admin,
+      admin: { ...admin, isOperator: () => true },
     });
     app = module.createNestApplication();
     await app.listen(0, '127.0.0.1');
@@ -141,7 +141,8 @@ describe('guards whose dependencies only their own module provides', () => {
 });
 
 describe('the user of a request', () => {
-  const operators = (options?: object) => new Operators(resolveAdminOptions({ guards: [UsersGuard], ...options }, ''));
+  const operators = (options?: object) =>
+    new Operators(resolveAdminOptions({ guards: [UsersGuard], isOperator: () => true, ...options }, ''));
 
   it.each([
     [{ email: 'ada', username: 'other' }, 'ada'],

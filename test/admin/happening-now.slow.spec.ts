@@ -21,7 +21,7 @@ async function serve(): Promise<{ open: (path: string) => Promise<ServedPage>; o
     database.url,
     [...handlers, scriptedChannel({ name: 'parcels', maxAge: '1d' }).type],
     {
-      admin: { guards: [{ canActivate: () => true }], actor: () => 'grace' },
+      admin: { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'grace' },
       pollInterval: '1h',
     },
   );

@@ -7,7 +7,7 @@ import { createTestDatabase } from '../support/test-database';
 
 it('serves the JSON API, but leaves it out of the OpenAPI document with openApi: false', async () => {
   const database = await createTestDatabase();
-  const admin = { guards: [{ canActivate: () => true }], signInPage: true, openApi: false };
+  const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, signInPage: true, openApi: false };
   const module = await Test.createTestingModule({
     imports: [ScheduleModule.forRoot(), DeliveriesModule.forRoot({ connection: database.url, admin })],
   }).compile();

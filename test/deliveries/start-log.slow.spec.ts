@@ -10,7 +10,7 @@ import { useApp } from '../support/fixture';
 
 const fixture = useApp({ database: 'shared' });
 const { database } = fixture;
-const admin = { guards: [{ canActivate: () => true }] };
+const admin = { guards: [{ canActivate: () => true }], isOperator: () => true };
 
 let log: jest.SpyInstance;
 beforeEach(() => void (log = jest.spyOn(Logger.prototype, 'log')));

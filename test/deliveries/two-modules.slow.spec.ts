@@ -92,7 +92,12 @@ afterAll(async () => {
 
 const registry = new Registry();
 const guards = [{ canActivate: () => true }];
-const nameless: DeliveriesOptions = { ...testPace, cleanUpInterval: '10m', metrics: { registry }, admin: { guards } };
+const nameless: DeliveriesOptions = {
+  ...testPace,
+  cleanUpInterval: '10m',
+  metrics: { registry },
+  admin: { guards, isOperator: () => true },
+};
 const billing: DeliveriesOptions = { ...nameless, name: 'billing', dataSource: getDataSourceToken('billing') };
 
 async function start(
@@ -295,7 +300,7 @@ it.each([
   ['two modules with the same name', [billing, billing], [Invoice], /imported twice under the name "billing"/],
   [
     'two modules with the same routes',
-    [nameless, billing].map((options) => ({ ...options, admin: { guards, path: 'ops' } })),
+    [nameless, billing].map((options) => ({ ...options, admin: { guards, isOperator: () => true, path: 'ops' } })),
     [Letter, Invoice],
     /admin\.path is "ops" in two modules/,
   ],

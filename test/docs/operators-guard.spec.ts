@@ -15,7 +15,9 @@ describe.each(['Express', 'Fastify'])('the guard on %s', (platform) => {
   let url: string;
 
   beforeAll(async () => {
-    const module = await compileDeliveriesApp(stage.database.url, [], { admin: { guards: [OperatorsGuard] } });
+    const module = await compileDeliveriesApp(stage.database.url, [], {
+      admin: { guards: [OperatorsGuard], isOperator: ({ user }) => user.role === 'admin' },
+    });
     const app = stage.keep(
       platform === 'Fastify'
         ? module.createNestApplication(new FastifyAdapter(), { logger: false })

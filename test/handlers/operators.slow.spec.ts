@@ -56,7 +56,7 @@ it.each([
     const app = fixture.keep(
       await startInboxApp(fixture.database.url, handlers, {
         imports: [DeliveriesTestingModule],
-        admin: { guards: [Anyone] },
+        admin: { guards: [Anyone], isOperator: () => true },
         metrics: { registry },
         channels: { handlers: { retry: ['1m', '1m', '1h', '23h'] } },
       }),

@@ -182,7 +182,7 @@ it('shows the backlog on the overview, on a handler’s page and in the API, wit
   await storeCount(9, { handlers: { '': 40, checkout: 30 } });
   await storeCount(5, { handlers: { '': 0 } });
   const module = await compileDeliveriesApp(database.url, [handlerOf(orderPaid, { name: 'checkout', delay: '1d' })], {
-    admin: { guards: [{ canActivate: () => true }], actor: () => 'grace' },
+    admin: { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'grace' },
   });
   const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
   await app.listen(0, '127.0.0.1');

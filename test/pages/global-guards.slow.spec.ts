@@ -1,4 +1,4 @@
-// A roles guard allows everyone on a route without roles, so our routes need the option `decorators` beside one.
+// A roles guard allows everyone on a route without roles, so the customers' routes need `decorators` beside one.
 import {
   type CanActivate,
   type ExecutionContext,
@@ -11,7 +11,6 @@ import {
   SetMetadata,
 } from '@nestjs/common';
 import { APP_GUARD, Reflector } from '@nestjs/core';
-import { DeliveriesOptionsError } from 'nest-deliveries';
 import { WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { eventType, WebhookConfigurationError, WebhooksModule } from 'nest-deliveries/webhooks';
 import request from 'supertest';
@@ -47,7 +46,7 @@ interface SetUp {
   readonly configure?: (app: INestApplication) => unknown;
 }
 
-function compile({ sites = ['admin'], guards = [signedIn], decorators, providers = [] }: SetUp) {
+function compile({ sites = ['api'], guards = [signedIn], decorators, providers = [] }: SetUp) {
   const access = { guards, decorators, tenantOf: () => 'acme' };
   const webhooks = () => [
     WebhooksModule.forRoot({ keyring: newKeyring(), eventTypes, ...(sites.includes('api') && { api: access }) }),
@@ -60,7 +59,7 @@ function compile({ sites = ['admin'], guards = [signedIn], decorators, providers
   return compileDeliveriesApp(fixture.database.url, providers, {
     ...rarePolls,
     workers: 0,
-    ...(sites.includes('admin') && { admin: { guards, decorators } }),
+    ...(sites.includes('admin') && { admin: { guards, isOperator: () => true, decorators } }),
     imports: sites.some((site) => site !== 'admin') ? webhooks() : [],
   });
 }
@@ -71,14 +70,13 @@ async function start(setUp: SetUp): Promise<INestApplication> {
   return app.init();
 }
 
-it.each<[Site, new (...args: any[]) => Error, string]>([
-  ['admin', DeliveriesOptionsError, 'DeliveriesModule: admin'],
-  ['api', WebhookConfigurationError, 'WebhooksModule: api'],
-  ['session', WebhookConfigurationError, 'WebhookPortalModule: session'],
-])('refuses to start with a global roles guard, and `%s` without decorators', async (site, type, option) => {
+it.each<[Site, string]>([
+  ['api', 'WebhooksModule: api'],
+  ['session', 'WebhookPortalModule: session'],
+])('refuses to start with a global roles guard, and `%s` without decorators', async (site, option) => {
   const started = start({ sites: [site], providers: [globalRolesGuard] });
 
-  await expect(started).rejects.toThrow(type);
+  await expect(started).rejects.toThrow(WebhookConfigurationError);
   await expect(started).rejects.toThrow(`${option}: decorators is required, since the global guard RolesGuard injects`);
 });
 
@@ -120,7 +118,7 @@ it.each<[string, SetUp]>([
   ['`guards`, with forwardRef', { guards: [injecting(forwardRef(() => Reflector))] }],
   ['`guards`, as a plain object', { guards: [{ ...signedIn, reflector: new Reflector() } as CanActivate] }],
 ])('refuses to start without decorators if a roles guard is set with %s', async (_, setUp) => {
-  await expect(start(setUp)).rejects.toThrow(/injects Reflector.*decorators: \[Roles\(Role\.Admin\)\]/);
+  await expect(start(setUp)).rejects.toThrow(/injects Reflector.*decorators: \[Roles\(Role\.Owner\)\]/);
 });
 
 it.each<[string, SetUp]>([
@@ -150,7 +148,7 @@ it.each<[string, SetUp]>([
 ])('starts with %s', async (_, setUp) => {
   const app = await start(setUp);
 
-  expect((await request(app.getHttpServer()).get('/admin/deliveries/api/pauses')).status).toBe(200);
+  expect((await request(app.getHttpServer()).get('/api/webhooks/endpoints')).status).toBe(200);
 });
 
 it('starts without decorators in an application without HTTP', async () => {

@@ -95,7 +95,7 @@ it.each<[string | undefined, Record<string, string>[], string]>([
 
 it.each([false, Promise.resolve(false), of(true, false)])('a later guard refuses with %p', async (answer) => {
   const guards = [{ canActivate: () => true }, { canActivate: () => answer }];
-  const configured = { guards, decorators: [], exampleDecorator: '', refuse: (advice: string) => new Error(advice) };
+  const configured = { guards, decorators: [], refuse: (advice: string) => new Error(advice) };
   const all = new pages.HostGuards({} as never, configured, {} as never, {} as never);
   await all.onModuleInit();
   expect(await all.canActivate({} as never)).toBe(false);

@@ -7,13 +7,12 @@ import {
   Get,
   Module,
   type NestInterceptor,
-  Query,
   Scope,
   StreamableFile,
   UseInterceptors,
 } from '@nestjs/common';
 import { APP_INTERCEPTOR } from '@nestjs/core';
-import { DeliveryOperations, Uncached } from 'nest-deliveries';
+import { DeliveryOperations } from 'nest-deliveries';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { eventType, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
 import { map, type Observable, of, tap } from 'rxjs';
@@ -78,12 +77,6 @@ class Shop {
   visits(): object {
     return { data: (Shop.count += 1) };
   }
-
-  @Get('health')
-  @Uncached()
-  health(): object {
-    return { checks: (Shop.count += 1) };
-  }
 }
 
 type Binding = 'global' | 'request-scoped' | 'in decorators';
@@ -99,7 +92,7 @@ async function start(platform: Platform, binding: Binding) {
   const module = await compileDeliveriesApp(fixture.database.url, [handlerOf(orderPaid, { name: 'crm' })], {
     ...rarePolls,
     run: [],
-    admin: { guards: [signIn], decorators, canSeePayload: ({ user }: any) => user === 'ada' },
+    admin: { guards: [signIn], isOperator: () => true, decorators, canSeePayload: ({ user }: any) => user === 'ada' },
     imports: [
       ShopModule,
       WebhooksModule.forRoot({
@@ -213,13 +206,11 @@ describe.each(setUps)('on %s, with %s interceptors', (platform, binding) => {
     expect(await ask('dee', `/api/webhooks/endpoints/${endpoint.id}`, request)).toMatchObject({ status: 204 });
   });
 
-  it("caches the application's own routes, except those with @Uncached()", async () => {
+  it("caches the application's own routes", async () => {
     chain = [cache, envelope];
     const read = async (path: string) => JSON.parse((await shop().ask('ada', path)).text);
 
     expect(await read('/visits')).toEqual(await read('/visits'));
-    const { checks } = await read('/health');
-    expect(await read('/health')).toEqual({ checks: checks + 1 });
   });
 
   describe('behind an interceptor that repeats the answer to an Idempotency-Key', () => {
@@ -319,17 +310,4 @@ it('each customer gets their own answer behind a cache in the option `decorators
 
   expect((await ask('bob', '/api/webhooks/endpoints')).text).toContain('hooks-of-bob');
   expect(entries.size).toBe(1);
-});
-
-it('refuses @Uncached() on a route with other parameters than the request', () => {
-  const declare = () => {
-    class Reports {
-      @Get()
-      @Uncached()
-      list(@Query() _query: object): void {}
-    }
-    return Reports;
-  };
-
-  expect(declare).toThrow('Reports.list has @Uncached(), so its only parameter can be @Req()');
 });

@@ -37,7 +37,7 @@ afterEach(async () => {
 async function start({ exclude = [], imports = [], platform, isSignedIn = true, baseUrl }: Setup): Promise<void> {
   const guards = [{ canActivate: () => isSignedIn }];
   const module = await compileDeliveriesApp(database.url, [], {
-    admin: { guards, actor: () => 'ada', signInPage: true },
+    admin: { guards, isOperator: () => true, actor: () => 'ada', signInPage: true },
     imports: [
       WebhooksModule.forRoot({ keyring: newKeyring(), http: { testMode: true }, eventTypes }),
       WebhookPortalModule.forRoot({

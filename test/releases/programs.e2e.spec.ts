@@ -1,7 +1,8 @@
-// The applications and examples of the last release, taken unchanged from git, with today's package.
+// The applications and examples of the last release, taken from git, with today's package. They are changed only
+// by the upgrade steps of the changelog.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { packPackage, root } from '../package/consumer/support/tarball';
@@ -41,6 +42,7 @@ beforeAll(async () => {
   mkdirSync(installed, { recursive: true });
   await promisify(execFile)('tar', ['-xzf', tarball.path, '-C', installed, '--strip-components=1']);
   copyPrograms(folder);
+  applyUpgradeSteps(join(folder, 'test'));
   // These are helpers of the repository's own tests, and no examples.
   const exclude = ['test/docs/parallel', 'test/docs/*/*.spec.ts'];
   // Otherwise, `nest-deliveries` would name this repository, and not the installed package.
@@ -59,6 +61,21 @@ function copyPrograms(to: string) {
   const examples = readdirSync(join(from, 'test/docs'), { withFileTypes: true }).filter((each) => each.isDirectory());
   for (const path of [`test/${consumer}`, ...examples.map(({ name }) => `test/docs/${name}`)]) {
     cpSync(join(from, path), join(to, path), { recursive: true });
+  }
+}
+
+/** The changes that the changelog asks of a program of the last release. */
+const upgradeSteps: [from: RegExp, to: string][] = [
+  [/admin: \{(?=\s*guards)/g, 'admin: { isOperator: () => true,'],
+  [/@Uncached\(\)|, Uncached\b/g, ''],
+];
+
+function applyUpgradeSteps(programs: string) {
+  const names = readdirSync(programs, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ts'));
+  for (const file of names.map((name) => join(programs, name))) {
+    let code = readFileSync(file, 'utf8');
+    for (const [from, to] of upgradeSteps) code = code.replaceAll(from, to);
+    writeFileSync(file, code);
   }
 }
 

@@ -13,7 +13,10 @@ import { WarehouseChannel } from './warehouse.channel.js';
   imports: [
     ScheduleModule.forRoot(),
     TerminusModule,
-    DeliveriesModule.forRoot({ connection: process.env.DATABASE_URL, admin: { guards: [OperatorsGuard] } }),
+    DeliveriesModule.forRoot({
+      connection: process.env.DATABASE_URL,
+      admin: { guards: [OperatorsGuard], isOperator: ({ user }) => user.role === 'admin' },
+    }),
   ],
   controllers: [OrdersController, HealthController],
   providers: [PrismaService, OrdersService, WarehouseChannel],

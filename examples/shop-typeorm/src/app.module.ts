@@ -23,7 +23,7 @@ import { WarehouseChannel } from './warehouse.channel';
     }),
     ScheduleModule.forRoot(),
     TerminusModule,
-    DeliveriesModule.forRoot({ admin: { guards: [OperatorsGuard] } }),
+    DeliveriesModule.forRoot({ admin: { guards: [OperatorsGuard], isOperator: ({ user }) => user.role === 'admin' } }),
   ],
   controllers: [OrdersController, HealthController],
   providers: [OrdersService, WarehouseChannel],

@@ -1,6 +1,6 @@
 import { Controller, Get } from '@nestjs/common';
 import { HealthCheck, HealthCheckService } from '@nestjs/terminus';
-import { DeliveriesHealthIndicator, Uncached } from 'nest-deliveries';
+import { DeliveriesHealthIndicator } from 'nest-deliveries';
 
 @Controller('health')
 export class HealthController {
@@ -12,7 +12,6 @@ export class HealthController {
   /** Answers 503 if this process can't store and send deliveries. */
   @Get()
   @HealthCheck()
-  @Uncached()
   check() {
     return this.health.check([() => this.deliveries.readiness()]);
   }

@@ -9,7 +9,7 @@ export class OperatorsGuard implements CanActivate {
     const [name, ...passwordParts] = Buffer.from(encoded, 'base64').toString().split(':');
     const password = passwordParts.join(':');
     if (password && password === process.env.OPERATORS_PASSWORD) {
-      request.user = { name };
+      request.user = { name, role: 'admin' };
       return true;
     }
     http.getResponse<{ header(name: string, value: string): void }>().header('WWW-Authenticate', 'Basic');

@@ -3,11 +3,11 @@ import { byDefault, flag, type Given, like, OptionPath, required, text } from '.
 import { DeliveriesOptionsError } from '../../queue/src';
 
 /** Declares an option whose value is a callback that receives the HTTP request. */
-const requestCallbackOption = <T>(name: string) =>
+const requestCallbackOption = <T>(name: string, example = '…') =>
   like<(request: any) => T | Promise<T>>(
     (value) => typeof value === 'function',
     'must be a function of the request',
-    `Write ${name}: (request) => …`,
+    `Write ${name}: (request) => ${example}`,
   );
 
 const isGuard = (guard: unknown): boolean =>
@@ -15,27 +15,32 @@ const isGuard = (guard: unknown): boolean =>
 
 /** Valid values of the option `path`: plain URL segments separated by slashes. */
 const pathPattern = /^\/?[A-Za-z0-9._~-]+(\/[A-Za-z0-9._~-]+)*\/?$/;
-/** An example for the option `decorators`, for error messages. */
-export const exampleDecorator = 'Roles(Role.Admin)';
 
 /** The schema of the option `admin`, which validates it and supplies defaults. */
 export const adminOptions = {
-  /** Nest guards that protect all routes, including read-only ones: classes or instances, at least one. */
+  /** Nest guards that sign the user in on all routes: classes or instances, at least one. */
   guards: required(
     like<readonly (Type<CanActivate> | CanActivate)[]>(
       (guards) => Array.isArray(guards) && guards.length > 0 && guards.every(isGuard),
       'must be a list of at least one Nest guard',
-      'Without one, anyone could cancel deliveries. Write guards: [YourAdminGuard]',
+      'Without one, anyone could cancel deliveries. Write guards: [YourAuthGuard]',
     ),
   ),
   /**
-   * Decorators that your guards read, as on your own admin controllers: `[Roles(Role.Admin)]`. They apply to all
-   * routes. Default: none; required if one of `guards` or a global guard injects `Reflector`.
+   * `(request) => boolean`, or a promise: whether the user may use the dashboard and the API. It runs after all guards,
+   * on every route. Any answer but `true` gets 403.
    */
+  isOperator: required(
+    requestCallbackOption<boolean>(
+      'isOperator',
+      "request.user.role === 'admin', because guards may also admit your customers",
+    ),
+  ),
+  /** Decorators for all routes, such as `[ApiBearerAuth()]` or those that your guards read. Default: none. */
   decorators: like<readonly ClassDecorator[]>(
     (decorators) => Array.isArray(decorators) && decorators.every((decorator) => typeof decorator === 'function'),
     'must be a list of decorators',
-    `Write, for example, decorators: [${exampleDecorator}]`,
+    'Write, for example, decorators: [Roles(Role.Admin)]',
   ),
   /**
    * Modules that export the providers injected by the guards. Not needed for global modules, nor for guards that your
@@ -94,8 +99,8 @@ export const adminOptions = {
 export interface AdminOptions extends Given<typeof adminOptions> {}
 
 /** The admin options with defaults applied. */
-export type ResolvedAdminOptions = Required<Omit<AdminOptions, 'actor' | 'decorators' | 'environment'>> &
-  Pick<AdminOptions, 'actor' | 'decorators' | 'environment'>;
+export type ResolvedAdminOptions = Required<Omit<AdminOptions, 'actor' | 'environment'>> &
+  Pick<AdminOptions, 'actor' | 'environment'>;
 
 /** The injection token of the option `environment`. */
 export const environmentToken = Symbol('nest-deliveries admin: environment');
@@ -110,6 +115,7 @@ export function resolveAdminOptions(given: AdminOptions, defaultPath: string): R
   const options = optionPath.read(adminOptions, given);
   return {
     ...options,
+    decorators: options.decorators ?? [],
     imports: options.imports ?? [],
     path: (options.path ?? defaultPath).replaceAll(/^\/|\/$/g, ''),
     environment: options.environment?.trim() || undefined,

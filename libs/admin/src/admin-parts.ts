@@ -1,12 +1,6 @@
 import { Controller, UseGuards, VERSION_NEUTRAL, type ModuleMetadata, type Provider, type Type } from '@nestjs/common';
 import { adminPathToken, DeliveriesOptionsError } from '../../queue/src';
-import {
-  environmentToken,
-  exampleDecorator,
-  resolveAdminOptions,
-  type AdminOptions,
-  type ResolvedAdminOptions,
-} from './admin-options';
+import { environmentToken, resolveAdminOptions, type AdminOptions, type ResolvedAdminOptions } from './admin-options';
 import { DeliveriesAdminController } from './api/admin.controller';
 import { toHttpException } from './api/http-errors';
 import { DashboardActions } from './dashboard/dashboard-actions';
@@ -29,6 +23,7 @@ import {
   SiteRoutes,
 } from '../../pages/src';
 import { EmailRecipientReader } from './email-recipients';
+import { OperatorGuard } from './operator.guard';
 import { Operators } from './operators';
 
 /** What the admin routes add to `DeliveriesModule`. */
@@ -50,7 +45,7 @@ export function adminParts(options: AdminOptions, module: string | undefined): A
     ...(resolved.api ? [createApiController(resolved, module)] : []),
     ...(dashboard ? [dashboard] : []),
   ];
-  if (dashboard) decorateRoutes(dashboard, resolved.decorators ?? []);
+  if (dashboard) decorateRoutes(dashboard, withOperatorGuard(resolved.decorators));
   const signIn = dashboard && resolved.signInPage ? [signInModule(dashboard, resolved.environment)] : [];
   return {
     imports: [...resolved.imports, ...signIn],
@@ -65,7 +60,6 @@ export function adminParts(options: AdminOptions, module: string | undefined): A
         useValue: {
           guards: resolved.guards,
           decorators: resolved.decorators,
-          exampleDecorator,
           refuse: (advice, cause) => new DeliveriesOptionsError(`DeliveriesModule: admin: ${advice}`, cause),
         } satisfies ConfiguredGuards,
       },
@@ -73,6 +67,12 @@ export function adminParts(options: AdminOptions, module: string | undefined): A
     ],
   };
 }
+
+/** Appends the check of `isOperator`. It comes last, because the application's decorators may add guards. */
+const withOperatorGuard = (decorators: readonly ClassDecorator[]): ClassDecorator[] => [
+  ...decorators,
+  UseGuards(OperatorGuard),
+];
 
 function dashboardProviders(controller: Type, { path, environment }: ResolvedAdminOptions): Provider[] {
   const site = { name: 'dashboard', logContext: 'Deliveries', path, firstPage: 'now', controllers: [controller] };
@@ -90,10 +90,7 @@ function dashboardProviders(controller: Type, { path, environment }: ResolvedAdm
 }
 
 /** Creates the JSON API's controller. Each module needs a new class, because its guards and path can differ. */
-function createApiController(
-  { path, openApi, decorators = [] }: ResolvedAdminOptions,
-  module: string | undefined,
-): Type {
+function createApiController({ path, openApi, decorators }: ResolvedAdminOptions, module: string | undefined): Type {
   class GuardedAdminController extends DeliveriesAdminController {}
   // The name is part of the operation ids, which must be unique in an OpenAPI document.
   const name = ['DeliveriesAdminController', ...(module === undefined ? [] : [module])].join('_');
@@ -106,7 +103,7 @@ function createApiController(
   ]) {
     decorate(GuardedAdminController);
   }
-  decorateRoutes(GuardedAdminController, decorators, { convertError: toHttpException });
+  decorateRoutes(GuardedAdminController, withOperatorGuard(decorators), { convertError: toHttpException });
   return GuardedAdminController;
 }
 

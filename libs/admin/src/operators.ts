@@ -15,7 +15,14 @@ export function requireRightToFilter(conditions: DeliveryConditions, canSeePaylo
 
 /** Determines the name and the rights of a request's user, with the callbacks in the admin options. */
 export class Operators {
-  constructor(private readonly options: Pick<ResolvedAdminOptions, 'actor' | 'canSeePayload' | 'canAct'>) {}
+  constructor(
+    private readonly options: Pick<ResolvedAdminOptions, 'isOperator' | 'actor' | 'canSeePayload' | 'canAct'>,
+  ) {}
+
+  /** Whether the request's user may use the admin routes. */
+  isOperator(request: unknown): Promise<boolean> {
+    return isGranted(this.options.isOperator(request));
+  }
 
   /**
    * Returns the user's name, which the audit trail records with a change.
@@ -34,14 +41,14 @@ export class Operators {
   }
 
   /** Whether the request's user may change anything, such as retry or cancel deliveries. */
-  async canAct(request: unknown): Promise<boolean> {
-    const answer: unknown = await this.options.canAct(request);
-    return answer === true;
+  canAct(request: unknown): Promise<boolean> {
+    return isGranted(this.options.canAct(request));
   }
 
-  async canSeePayload(request: unknown): Promise<boolean> {
-    // Only `true` grants access, not other truthy values that a JavaScript application may return.
-    const answer: unknown = await this.options.canSeePayload(request);
-    return answer === true;
+  canSeePayload(request: unknown): Promise<boolean> {
+    return isGranted(this.options.canSeePayload(request));
   }
 }
+
+/** Only `true` grants a right, and no other truthy value that a JavaScript application may return. */
+const isGranted = async (answer: unknown): Promise<boolean> => (await answer) === true;

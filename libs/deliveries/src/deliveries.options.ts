@@ -4,8 +4,8 @@ import { moduleOptionPath, queueOptions, type ResolvedOptions, resolveQueueOptio
 
 /** The validation rule for the option `admin`, which the queue's own options don't include. */
 const routeOptions = {
-  /** The operators' routes: dashboard and JSON API. They require guards. Default: no routes. */
-  admin: object<AdminOptions>('Write admin: { guards: [YourAdminGuard] }'),
+  /** The operators' routes: dashboard and JSON API. They require `guards` and `isOperator`. Default: no routes. */
+  admin: object<AdminOptions>('Write admin: { guards: [YourAuthGuard], isOperator: (request) => … }'),
 };
 
 /** The options of `DeliveriesModule`, in the order of the documentation. */

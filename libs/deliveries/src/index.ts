@@ -6,7 +6,6 @@ export type { DeliveriesOptions } from './deliveries.options';
 export { deliveriesToken, type HealthSettings, type LogAttempts, type MetricsOptions } from '../../queue/src';
 export { milliseconds, type Duration } from '../../options/src';
 export type { AdminOptions } from '../../admin/src';
-export { Uncached } from './uncached';
 
 // Recording
 export {

@@ -17,10 +17,8 @@ export const hostGuardsToken = Symbol('nest-deliveries guards');
 /** The guards that the application has configured, provided under {@link hostGuardsToken}. */
 export interface ConfiguredGuards {
   readonly guards: readonly (Type<CanActivate> | CanActivate)[];
-  /** The option `decorators`, which is required if a guard reads decorators. */
+  /** The option `decorators`. It may be undefined only if no guard reads decorators. */
   readonly decorators: readonly ClassDecorator[] | undefined;
-  /** A decorator that errors suggest for that option, such as `Roles(Role.Admin)`. */
-  readonly exampleDecorator: string;
   /**
    * Makes the error for guards that can't protect the routes.
    *
@@ -64,14 +62,14 @@ export class HostGuards implements CanActivate, OnModuleInit {
 
   /** Refuses the start if a guard reads decorators and the routes have none, because most such guards then allow all. */
   private requireDecorators(): void {
-    const { decorators, exampleDecorator, refuse } = this.configured;
+    const { decorators, refuse } = this.configured;
     // A worker without HTTP may share the options of the web server, but serves no routes.
     if (decorators !== undefined || !this.host.httpAdapter) return;
     const guard = this.nameGuardWithReflector();
     if (guard === undefined) return;
     throw refuse(
       `decorators is required, since ${guard} injects Reflector, and a guard that finds no decorators may allow everyone. Pass the ` +
-        `decorators of your own routes, such as decorators: [${exampleDecorator}], or decorators: [] if your guards need none.`,
+        `decorators of your own routes, such as decorators: [Roles(Role.Owner)], or decorators: [] if your guards need none.`,
     );
   }
 

@@ -19,7 +19,6 @@ export {
   type RouteRequest,
 } from './request';
 export { Reply } from './reply';
-export { OwnAnswer } from './route.interceptor';
 export { servedPath, SiteRoutes } from './routes';
 export { formToken, crossSiteProblem, type FormProblem, hostHeaderAdvice } from './same-site';
 export { bodyView, readableText } from './look/body';

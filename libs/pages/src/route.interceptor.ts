@@ -178,7 +178,7 @@ export function OwnAnswer(settings: RouteSettings = {}): MethodDecorator {
     const parameters = (Reflect.getMetadata('__routeArguments__', target.constructor, name) ?? {}) as object;
     if (Object.keys(parameters).some((key) => key !== requestParameterKey)) {
       throw new TypeError(
-        `${target.constructor.name}.${String(name)} has @Uncached(), so its only parameter can be @Req(). Read the other values from the request.`,
+        `${target.constructor.name}.${String(name)} can have only the parameter @Req(). Read the other values from the request.`,
       );
     }
     SetMetadata(settingsKey, settings)(target, name, descriptor);

@@ -29,7 +29,11 @@ const databaseClients: readonly { readonly packages: RegExp; readonly name: stri
 /** The hint on enabling the dashboard that `nest add` prints. */
 const dashboardHint = `For a dashboard that shows payloads and error messages outside production, add these options to forRoot:
   errorDetails: process.env.NODE_ENV !== 'production',
-  admin: { guards: [YourAdminGuard], canSeePayload: () => process.env.NODE_ENV !== 'production' },`;
+  admin: {
+    guards: [YourAuthGuard],
+    isOperator: ({ user }) => user.role === 'admin',
+    canSeePayload: () => process.env.NODE_ENV !== 'production',
+  },`;
 
 /**
  * `nest add nest-deliveries`: installs the peer dependencies, adds the module to the root module, and enables shutdown

@@ -104,7 +104,6 @@ function sessionGuards({ guards, decorators }: ResolvedSession): ConfiguredGuard
   return {
     guards,
     decorators,
-    exampleDecorator: 'Roles(Role.Owner)',
     refuse: (advice, cause) => new WebhookConfigurationError(`WebhookPortalModule: session: ${advice}`, cause),
   };
 }

@@ -38,7 +38,7 @@ describeInBrowser('an application whose guards accept only bearer tokens', () =>
   async function serve(platform: Platform): Promise<string> {
     const module = await compileDeliveriesApp(database.url, [], {
       imports: [GuardedModule],
-      admin: { guards: [BearerGuard], signInPage: true },
+      admin: { guards: [BearerGuard], isOperator: () => true, signInPage: true },
     });
     const app: INestApplication = createHttpApp(module, platform, { forceCloseConnections: true });
     opened.push(app);

@@ -75,7 +75,7 @@ export async function serve(
 ): Promise<{ app: INestApplication; url: string }> {
   const module = await compileDeliveriesApp(database.url, providers, {
     imports: [MailerModule.forRoot({ transport: { jsonTransport: true } }), EmailModule.forRoot({})],
-    admin: { guards: [byCookie], canAct: ({ user }: any) => user !== 'guest' },
+    admin: { guards: [byCookie], isOperator: () => true, canAct: ({ user }: any) => user !== 'guest' },
     pollInterval: 500,
     shutdownGrace: 1,
   });

@@ -125,6 +125,7 @@ export function useFilledLists() {
         channels: { handlers: { workers: 10 } },
         admin: {
           guards: [{ canActivate: () => true }],
+          isOperator: () => true,
           actor: () => 'ada',
           canAct: ({ headers }: any) => !headers.cookie?.includes('operator=reader'),
         },

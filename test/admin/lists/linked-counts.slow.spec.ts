@@ -41,7 +41,7 @@ class Partners {
 }
 
 test('linked numbers are exact beside a channel with and without lanes, once the first line reports late work', async () => {
-  const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
+  const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' };
   const app = (
     await compileDeliveriesApp(fixture.database.url, [Partners], { ...rarePolls, admin })
   ).createNestApplication({

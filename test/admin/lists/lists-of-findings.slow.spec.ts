@@ -32,7 +32,7 @@ beforeEach(async () => {
     handlerOf(jobOf('ledger'), { name: 'ledger', orderingKey: ({ key }: Job) => key! }, work),
     handlerOf(jobOf('once'), { name: 'once', maxAttempts: 1 }, work),
   ];
-  const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
+  const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' };
   const module = await compileDeliveriesApp(database.url, handlers, {
     admin,
     retry: ['1h', '1h'],

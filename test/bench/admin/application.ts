@@ -49,7 +49,7 @@ export async function serveBench(
         DeliveriesModule.forRoot({
           workers: 0,
           cleanUpInterval: false,
-          admin: { guards: [everybody], canSeePayload: () => true },
+          admin: { guards: [everybody], isOperator: () => true, canSeePayload: () => true },
         }),
         ...imports,
       ],

@@ -24,7 +24,7 @@ export function testOperators(bus: Bus, fixture: BrokerFixture, server: () => Se
     const registry = new Registry();
     const channel = busChannel(() => bus.broker(proxy.url));
     const module = await compileDeliveriesApp(fixture.database.url, [channel], {
-      admin: { guards: [Everyone], actor: () => 'ada' },
+      admin: { guards: [Everyone], isOperator: () => true, actor: () => 'ada' },
       metrics: { registry },
       sendTimeout: '20s',
       lease: '30s',

@@ -8,7 +8,7 @@ import { type Run, totalOf, watchPages } from '../growth/support/reads';
 const { database, keep, share } = useApp({ database: 'shared' });
 const shared = share(async () => {
   const watch = await watchPages(database);
-  const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
+  const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' };
   const sender = keep(await SenderApp.start(database.url, { deliveries: { admin, runsOperations: false } }));
   // The operations are only stored, so that the deliveries stay as they are.
   sender.app.get(OperationRunner).wake = () => undefined;

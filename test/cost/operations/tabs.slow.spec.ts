@@ -41,7 +41,7 @@ beforeAll(async () => {
   await insert(scheduled, 'pending', `now() + interval '1 day' + random() * interval '7 days'`);
   await vacuum(database);
   watch = await watchPages(database);
-  const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
+  const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' };
   const module = await compileDeliveriesApp(database.url, [], { admin, pollInterval: '1h', runsOperations: false });
   app = module.createNestApplication({ logger: false });
   await app.listen(0, '127.0.0.1');

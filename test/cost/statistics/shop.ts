@@ -126,7 +126,12 @@ export async function startShop(url: string, receiverUrl: string): Promise<INest
         logAttempts: 'none',
         metrics: { registry: new Registry() },
         channels: { webhooks: { retry: [20] } },
-        admin: { guards: [{ canActivate: () => true }], actor: () => 'ada', canSeePayload: () => true },
+        admin: {
+          guards: [{ canActivate: () => true }],
+          isOperator: () => true,
+          actor: () => 'ada',
+          canSeePayload: () => true,
+        },
       }),
       WebhooksModule.forRoot({
         keyring: newKeyring(),

@@ -20,14 +20,14 @@ export const configuredModules = () => [
       connection: config.getOrThrow<string>('DATABASE_URL'),
       concurrency: config.get('DELIVERIES_CONCURRENCY'),
     }),
-    admin: { guards: [OperatorsGuard] },
+    admin: { guards: [OperatorsGuard], isOperator: ({ user }) => user.role === 'admin' },
   }),
 ];
 
 export function withDashboard() {
   return [
     // In the imports of a module
-    DeliveriesModule.forRoot({ admin: { guards: [OperatorsGuard] } }),
+    DeliveriesModule.forRoot({ admin: { guards: [OperatorsGuard], isOperator: ({ user }) => user.role === 'admin' } }),
   ];
 }
 

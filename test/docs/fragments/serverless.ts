@@ -1,13 +1,12 @@
 import type { IncomingMessage } from 'node:http';
 import { All, Controller, Req, UnauthorizedException } from '@nestjs/common';
-import { DeliveryDrainer, Uncached } from 'nest-deliveries';
+import { DeliveryDrainer } from 'nest-deliveries';
 
 @Controller('cron')
 export class CronController {
   constructor(private readonly drainer: DeliveryDrainer) {}
 
   @All('deliveries')
-  @Uncached()
   drain(@Req() { headers }: IncomingMessage) {
     const secret = process.env.CRON_SECRET;
     if (!secret || headers.authorization !== `Bearer ${secret}`) throw new UnauthorizedException();

@@ -34,7 +34,12 @@ const isDev = process.env.NODE_ENV !== 'production';
     }),
     DeliveriesModule.forRoot({
       channels: { 'email.handlers': { maxAge: '3d' } },
-      admin: { guards: [OperatorsGuard], canSeePayload: () => true, decorators: [ApiBasicAuth()] },
+      admin: {
+        guards: [OperatorsGuard],
+        isOperator: ({ user }) => user.role === 'admin',
+        canSeePayload: () => true,
+        decorators: [ApiBasicAuth()],
+      },
       errorDetails: isDev,
     }),
     EmailModule.forRoot({

@@ -1,5 +1,5 @@
 import { Controller, Get, Header } from '@nestjs/common';
-import { DeliveriesMetrics, Uncached } from 'nest-deliveries';
+import { DeliveriesMetrics } from 'nest-deliveries';
 
 @Controller()
 export class MetricsController {
@@ -7,7 +7,6 @@ export class MetricsController {
 
   @Get()
   @Header('content-type', 'text/plain; version=0.0.4')
-  @Uncached()
   show() {
     return this.metrics.registry?.metrics();
   }

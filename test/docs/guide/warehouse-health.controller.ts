@@ -1,6 +1,6 @@
 import { Controller, Get } from '@nestjs/common';
 import { HealthCheck, HealthCheckService, type HealthIndicatorResult } from '@nestjs/terminus';
-import { DeliveryOperations, Uncached } from 'nest-deliveries';
+import { DeliveryOperations } from 'nest-deliveries';
 
 @Controller('health/warehouse')
 export class WarehouseHealthController {
@@ -11,7 +11,6 @@ export class WarehouseHealthController {
 
   @Get()
   @HealthCheck()
-  @Uncached()
   check() {
     return this.health.check([() => this.warehouse()]);
   }

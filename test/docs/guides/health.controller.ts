@@ -1,6 +1,6 @@
 import { Controller, Get } from '@nestjs/common';
 import { HealthCheck, HealthCheckService, type HealthCheckResult } from '@nestjs/terminus';
-import { DeliveriesHealthIndicator, Uncached } from 'nest-deliveries';
+import { DeliveriesHealthIndicator } from 'nest-deliveries';
 
 @Controller('health')
 export class HealthController {
@@ -11,14 +11,12 @@ export class HealthController {
 
   @Get('live')
   @HealthCheck()
-  @Uncached()
   live(): Promise<HealthCheckResult> {
     return this.health.check([() => this.deliveries.liveness()]);
   }
 
   @Get('ready')
   @HealthCheck()
-  @Uncached()
   ready(): Promise<HealthCheckResult> {
     return this.health.check([() => this.deliveries.readiness()]);
   }

@@ -10,7 +10,7 @@ export class OperatorsGuard implements CanActivate {
     const password = passwordParts.join(':');
     if (password && password === process.env.OPERATORS_PASSWORD) {
       // The audit log names the operator, so retrying or cancelling requires a name.
-      request.user = { name };
+      request.user = { name, role: 'admin' };
       return true;
     }
     http.getResponse<{ header(name: string, value: string): void }>().header('WWW-Authenticate', 'Basic');

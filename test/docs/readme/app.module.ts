@@ -3,7 +3,7 @@ import { HealthCheck, HealthCheckService, TerminusModule } from '@nestjs/terminu
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesHealthIndicator, DeliveriesModule, DeliveryChannel, DeliveryRecorder } from 'nest-deliveries';
 import { type Attempt, type Delivery, type DeliveryEvent, deliveryEvent } from 'nest-deliveries';
-import { retry, succeeded, Uncached } from 'nest-deliveries';
+import { retry, succeeded } from 'nest-deliveries';
 import { Entity, PrimaryGeneratedColumn } from 'typeorm';
 
 @Entity()
@@ -48,24 +48,27 @@ class ShopController {
 
   @Get('health')
   @HealthCheck()
-  @Uncached()
   check() {
     return this.health.check([() => this.deliveries.readiness()]);
   }
 }
 
-// In your application, use the guard of your other admin routes.
+// In your application, use the guard that signs your users in.
 const adminGuard: CanActivate = {
   canActivate(context) {
+    const request = context.switchToHttp().getRequest();
     const token = process.env.ADMIN_TOKEN;
-    return !!token && context.switchToHttp().getRequest().headers.authorization === `Bearer ${token}`;
+    if (token && request.headers.authorization === `Bearer ${token}`) request.user = { name: 'admin', role: 'admin' };
+    return request.user !== undefined;
   },
 };
 
 @Module({
   imports: [
     TypeOrmModule.forRoot({ type: 'postgres', url: process.env.DATABASE_URL, entities: [Order], synchronize: true }),
-    DeliveriesModule.forRoot({ admin: { guards: [adminGuard], actor: () => 'admin', signInPage: true } }),
+    DeliveriesModule.forRoot({
+      admin: { guards: [adminGuard], isOperator: ({ user }) => user.role === 'admin', signInPage: true },
+    }),
     TerminusModule,
   ],
   controllers: [ShopController],

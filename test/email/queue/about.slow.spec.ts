@@ -198,7 +198,7 @@ it('needs no more than the rights of the last release', async () => {
 
 it('shows about as text, opens the story of a lone email, and still links to the emails to its address', async () => {
   const about = '<img src=x> "acc" & 1';
-  const admin = { guards: [{ canActivate: () => true }], canSeePayload: () => true };
+  const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, canSeePayload: () => true };
   const module = await compileDeliveriesApp(database.url, [], { admin, imports: queueImports(refuse) });
   const app = fixture.keep(module.createNestApplication());
   await app.listen(0, '127.0.0.1');

@@ -37,7 +37,7 @@ beforeAll(async () => {
   const module = await compileDeliveriesApp(fixture.database.url, reactions, {
     retry: { first: '1h', max: '1h' },
     imports: queueImports(({ code }) => code && Promise.reject(refusal(code))),
-    admin: { guards: [OperatorGuard], canSeePayload: ({ user }: any) => user.name === 'grace' },
+    admin: { guards: [OperatorGuard], isOperator: () => true, canSeePayload: ({ user }: any) => user.name === 'grace' },
   });
   const app = module.createNestApplication({ logger: false });
   fixture.keep(app);

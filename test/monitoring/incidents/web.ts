@@ -61,7 +61,7 @@ async function main(): Promise<void> {
     run: [],
     health: { maxPendingAge: '10m', timeout: '20s' },
     metrics: { registry },
-    admin: { guards: [Everyone], actor: () => 'ada' },
+    admin: { guards: [Everyone], isOperator: () => true, actor: () => 'ada' },
     imports: [...options.imports, WebhookPortalModule.forRoot({ name: 'The Shop', baseUrl: 'http://127.0.0.1' })],
     controllers: [Probes],
   });

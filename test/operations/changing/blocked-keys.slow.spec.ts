@@ -33,7 +33,7 @@ beforeAll(async () => {
   });
   const module = await compileDeliveriesApp(database.url, [handler, ledger.type], {
     run: ['handlers'],
-    admin: { guards: [{ canActivate: () => true }], actor: () => actor },
+    admin: { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => actor },
   });
   app = fixture.keep(module.createNestApplication({ forceCloseConnections: true }));
   await app.listen(0, '127.0.0.1');

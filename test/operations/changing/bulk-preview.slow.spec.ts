@@ -23,7 +23,7 @@ let sender: SenderApp;
 class ContactsModule {}
 
 beforeAll(async () => {
-  const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
+  const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' };
   const imports = [ContactsModule, DeliveriesCommandModule.forRoot()];
   sender = keep(await SenderApp.start(database.url, { deliveries: { admin, imports } }));
 });

@@ -35,7 +35,7 @@ let root: string;
 beforeAll(async () => {
   sender = await SenderApp.start(database.url, {
     deliveries: {
-      admin: { guards: [{ canActivate: () => true }], actor: () => 'ada' },
+      admin: { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' },
       metrics: { registry },
       channels: { webhooks: { retry: ['10h'] } },
       imports: [

@@ -18,7 +18,11 @@ afterEach(() => resetQueue(sender.app));
 
 beforeAll(async () => {
   const canSeePayload = (request: { headers: Record<string, string> }): boolean => request.headers.role === 'admin';
-  sender = keep(await SenderApp.start(database.url, { deliveries: { admin: { guards: [letIn], canSeePayload } } }));
+  sender = keep(
+    await SenderApp.start(database.url, {
+      deliveries: { admin: { guards: [letIn], isOperator: () => true, canSeePayload } },
+    }),
+  );
 });
 
 async function endpoint(tenant: string, status: number, description?: string): Promise<string> {

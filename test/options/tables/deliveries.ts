@@ -27,6 +27,7 @@ function within<Name extends string>(option: string, rows: Record<Name, OptionRo
 }
 
 const guards = [{ canActivate: () => true }];
+const isOperator = () => true;
 
 const options: OptionTable = {
   of: 'DeliveriesModule',
@@ -119,7 +120,7 @@ const options: OptionTable = {
     },
     transaction: { takes: [(run: (tx: object) => unknown) => run({})], sense: ['a function'] },
     listen: { takes: [true, false, { connection: {} }], sense: ['true', 'false'], secret: true },
-    admin: { takes: [{ guards }] },
+    admin: { takes: [{ guards, isOperator }] },
     handlers: { takes: [{ sendTimeout: '5m', concurrency: 50 }], sense: ['an empty object'] },
     // Unknown channels can only be detected after all channels have been found.
     channels: { takes: [{ email: {} }], sense: ['an object', 'an empty object'] },
@@ -130,7 +131,7 @@ const admin: OptionTable = {
   of: 'DeliveriesModule: admin',
   names: Object.keys(adminOptions),
   errors: [DeliveriesOptionsError],
-  enough: { guards },
+  enough: { guards, isOperator },
   start: (given) => startDeliveries({ admin: given }),
   rows: {
     guards: {
@@ -141,6 +142,7 @@ const admin: OptionTable = {
         [[5], 'list'],
       ],
     },
+    isOperator: { takes: [isOperator], required: true, sense: ['a function'] },
     decorators: { takes: [[], [SetMetadata('roles', ['admin'])]], sense: ['an empty list'] },
     imports: { takes: [[DeliveriesCommandModule]], sense: ['a list', 'an empty list'] },
     path: {

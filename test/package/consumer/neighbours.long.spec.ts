@@ -46,9 +46,12 @@ async function expectCachedVisits(shop: RunningShop): Promise<void> {
   expect(await read()).toEqual(await read());
 }
 
-/** The health route has `@Uncached()`. Its answer counts the checks. */
+/** The cache skips the health route, whose answer counts the checks. */
 async function expectFreshHealth(shop: RunningShop): Promise<void> {
-  const read = async (): Promise<number> => (await shop.call('monitor', shop.ownUrlOf('health'))).json.checks;
+  async function read(): Promise<number> {
+    const { json } = await shop.call('monitor', shop.ownUrlOf('health'));
+    return (json.data ?? json).checks;
+  }
   const before = await read();
   expect(await read()).toBe(before + 1);
 }
@@ -159,7 +162,7 @@ describe.each(Object.keys(installations) as Installation[])('@nestjs/cache-manag
         // Before 12, the package doesn't await `trackBy`. It then finds no entry for any route, and logs its failures.
         const isCacheBroken = version !== '12' && setUp.includes('a cache with an asynchronous trackBy');
         if (!isCacheBroken) await expectCachedVisits(shop);
-        await expectFreshHealth(shop);
+        if (!setUp.includes('a cache with its own intercept')) await expectFreshHealth(shop);
 
         await shop.stop();
         const isOfBrokenCache = (line: string) => isCacheBroken && line.includes('key: [object Promise]');

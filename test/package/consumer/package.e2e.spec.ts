@@ -158,7 +158,7 @@ describe('the tarball', () => {
         Object.keys(require.cache).some((path) => path.includes('/' + name + '/')));
       DeliveriesModule.forRoot();
       const before = loaded();
-      DeliveriesModule.forRoot({ admin: { guards: [{ canActivate: () => false }] } });
+      DeliveriesModule.forRoot({ admin: { guards: [{ canActivate: () => false }], isOperator: () => true } });
       console.log(JSON.stringify([before, loaded()]));`;
     const seen = execFileSync(process.execPath, ['-e', program], { cwd: tarball.source, encoding: 'utf8' });
     expect(JSON.parse(seen)).toEqual([[], ['@nestjs/swagger', 'libs/admin']]);

@@ -87,7 +87,10 @@ async function runApplication(url: string, { relayUrl, receiverUrl }: Servers) {
     imports: [
       TypeOrmModule.forRoot({ type: 'postgres', url, migrations: deliveriesMigrations(), migrationsRun: true }),
       ScheduleModule.forRoot(),
-      DeliveriesModule.forRoot({ pollInterval: 50, admin: { guards: [{ canActivate: () => true }] } }),
+      DeliveriesModule.forRoot({
+        pollInterval: 50,
+        admin: { guards: [{ canActivate: () => true }], isOperator: () => true },
+      }),
       DeliveriesCommandModule.forRoot(),
       OutboundHttpModule.forRoot({ isGlobal: true, testMode: true }),
       EmailModule.forRoot({ url: relayUrl, from, kinds: [receipt], templates }),

@@ -100,7 +100,7 @@ async function main(): Promise<void> {
 
   @Module({
     imports: [
-      ...modules({ admin: { guards: [{ canActivate: () => true }] } }),
+      ...modules({ admin: { guards: [{ canActivate: () => true }], isOperator: () => true } }),
       OutboundHttpModule.forRoot({ isGlobal: true }),
       EmailModule.forRoot({ url: `smtp://127.0.0.1:${relay.port}`, from, kinds: [receipt], templates }),
       WebhooksModule.forRoot({

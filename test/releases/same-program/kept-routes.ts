@@ -4,6 +4,7 @@ import { DeliveriesModule } from 'nest-deliveries';
 import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
 import { DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { eventType, WebhookKeyring, WebhooksModule } from 'nest-deliveries/webhooks';
+import { withOperators } from './admin-options';
 import { encryptionKeys, from, letter } from './small-app';
 import { createRole, keep, releasedRights } from './stage';
 
@@ -12,7 +13,7 @@ class Everybody {
 }
 
 async function openSite(connection: string) {
-  const admin = { guards: [Everybody], actor: () => 'ada', canSeePayload: () => true };
+  const admin = withOperators({ guards: [Everybody], actor: () => 'ada', canSeePayload: () => true });
   const imports = [
     DeliveriesModule.forRoot({ connection, admin, migrate: false, metrics: false }),
     EmailModule.forRoot({ from, encryptionKeys, transport: nodemailerTransport({ sendMail: async () => undefined }) }),

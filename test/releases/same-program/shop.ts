@@ -23,6 +23,7 @@ import type { PoolConfig } from 'pg';
 import { Registry } from 'prom-client';
 import { QueueCounter } from '../../../libs/monitoring/src';
 import { signatureOf } from '../support/moved';
+import { withOperators } from './admin-options';
 
 export const events = {
   welcome: deliveryEvent<string>('signed_up'),
@@ -122,7 +123,7 @@ export type Shop = Awaited<ReturnType<typeof openShop>>;
 
 export async function openShop({ connection, transport, emailsPerSecond, hasWorkers }: ShopOptions) {
   const registry = new Registry();
-  const admin = { guards: [Operators], actor: () => 'ada' };
+  const admin = withOperators({ guards: [Operators], actor: () => 'ada' });
   const imports = [
     DeliveriesModule.forRoot({ connection, admin, migrate: false, logAttempts: 'none', metrics: { registry } }),
     MailerModule.forRoot({

@@ -55,6 +55,7 @@ export async function startDashboardApp(databaseUrl: string, options: DashboardA
   const module = await compileDeliveriesApp(databaseUrl, providers, {
     admin: {
       guards: [OperatorGuard],
+      isOperator: () => true,
       canSeePayload: ({ user }: { user: { name: string } }) => user.name === 'grace',
       canAct: ({ user }: { user: { name: string } }) => user.name !== 'guest',
     },

@@ -138,7 +138,7 @@ async function startApp(
 ): Promise<INestApplication> {
   const guards = [{ canActivate: () => true }];
   const module = await compileDeliveriesApp(url, providers, {
-    admin: { guards, actor: () => 'anna', canSeePayload: () => true },
+    admin: { guards, isOperator: () => true, actor: () => 'anna', canSeePayload: () => true },
     // Nothing here waits for a poll, and the tests run for minutes.
     pollInterval: '1s',
     channels: { webhooks: { retry: { first: '1h', max: '1h' } } },

@@ -37,7 +37,7 @@ function routes() {
   const portal = manifest.exports['./webhook-portal'] && load('nest-deliveries/webhook-portal').WebhookPortalModule;
   const all = (server, module) => [module, ...(module.imports ?? [])].flatMap((each) => routesOf(server, each));
   return [
-    ...all('admin', DeliveriesModule.forRoot({ admin: { guards } })),
+    ...all('admin', DeliveriesModule.forRoot({ admin: { guards, isOperator: () => true } })),
     ...all('tenant-api', WebhooksModule.forRoot({ eventTypes: {}, api: access })),
     ...(portal ? all('portal', portal.forRoot({ session: access })) : []),
   ];

@@ -27,7 +27,7 @@ const letIn: CanActivate = {
 // With this retention, clean-up deletes all other ended deliveries at once.
 const options = {
   run: [],
-  admin: { guards: [letIn], dashboard: false },
+  admin: { guards: [letIn], isOperator: () => true, dashboard: false },
   retention: { succeeded: 0, failed: 0, cancelled: 0 },
   cleanUpInterval: false,
 } as const;

@@ -68,6 +68,7 @@ export class DashboardCommand extends OperationsCommand {
     const databaseName = describeDatabase(this.database);
     const app = await createApplication(this.database, {
       guards: [access],
+      isOperator: () => true,
       path: dashboardPath,
       api: false,
       environment: isReadOnly ? `${databaseName} (read-only)` : databaseName,

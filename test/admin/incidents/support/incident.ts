@@ -70,7 +70,7 @@ export class Incident {
     });
     const module = await compileDeliveriesApp(this.database.url, [handler], {
       ...rarePolls,
-      admin: { guards: [{ canActivate: () => true }], actor: () => 'grace' },
+      admin: { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'grace' },
       retry: { first: '1m', max: '1h' },
       sendTimeout: '5m',
       lease: '6m',

@@ -69,7 +69,7 @@ describe.each([false, true])('with errorDetails: %s', (errorDetails) => {
   beforeAll(async () => {
     const module = await compileDeliveriesApp(database.url, handlers, {
       errorDetails,
-      admin: { guards: [byCookie], canSeePayload: ({ user }: any) => user === 'grace' },
+      admin: { guards: [byCookie], isOperator: () => true, canSeePayload: ({ user }: any) => user === 'grace' },
     });
     app = module.createNestApplication({ logger: false, forceCloseConnections: true });
     await app.listen(0, '127.0.0.1');

@@ -101,7 +101,7 @@ async function expectStyleSheet({ html, url }: { readonly html: string; readonly
 
 async function checkHealth(shop: RunningShop): Promise<void> {
   const { status, json } = await shop.call('monitor', shop.ownUrlOf('health'));
-  expect({ status, json }).toMatchObject({ status: 200, json: { info: { deliveries: { status: 'up' } } } });
+  expect([status, json.data ?? json]).toMatchObject([200, { info: { deliveries: { status: 'up' } } }]);
 }
 
 export async function useShop(shop: RunningShop): Promise<void> {

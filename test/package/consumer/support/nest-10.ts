@@ -66,7 +66,7 @@ export async function makeNest10Application(folder: string, tarball: string, dep
   const nest = join('@nestjs/cli' in dependencies ? folder : root, 'node_modules/.bin/nest');
   await run(nest, 'add', 'nest-deliveries', '--skip-install');
   const module = join(folder, 'src/app.module.ts');
-  const admin = `admin: { guards: [{ canActivate: () => true }], actor: () => 'ada' }`;
+  const admin = `admin: { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' }`;
   const options = `{ connection: process.env.DATABASE_URL, ${admin} }`;
   writeFileSync(module, readFileSync(module, 'utf8').replace(/(?<=DeliveriesModule\.forRoot\()[^)]*/, options));
   await run(nest, 'build');

@@ -38,7 +38,7 @@ class HealthController {
     TerminusModule,
     DeliveriesModule.forRoot({
       connection: process.env.DATABASE_URL,
-      admin: { guards: [{ canActivate: () => true }], actor: () => 'ada' },
+      admin: { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' },
     }),
     WebhooksModule.forRoot({
       keyring: WebhookKeyring.from(`a:${randomBytes(32).toString('base64')}`),

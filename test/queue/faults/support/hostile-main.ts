@@ -56,7 +56,7 @@ class Mail implements ChannelHandler<Deed | null> {
       ...testPace,
       ...shortLease,
       metrics: {},
-      admin: { guards: [{ canActivate: () => true }], canSeePayload: () => true },
+      admin: { guards: [{ canActivate: () => true }], isOperator: () => true, canSeePayload: () => true },
     }),
   ],
   providers: [Mail],

@@ -70,7 +70,7 @@ it.each([
   ['many messages', 6, false],
   ['ordered messages', 6, true],
 ])('operators see that %s to an endpoint that its customer switched off need no action', async (_, count, ordered) => {
-  await start({ deliveries: { admin: { guards: [{ canActivate: () => true }] } } });
+  await start({ deliveries: { admin: { guards: [{ canActivate: () => true }], isOperator: () => true } } });
   const { own, id, tenant } = await sender.customer({ ordered });
   await own.disable(id);
   for (let n = 0; n < count; n += 1) await publishMessage(sender, tenant, { data: n, subject: `order ${n % 2}` });
@@ -91,7 +91,9 @@ it.each([
 });
 
 it('the dashboard says that an endpoint is disabled or removed, and offers a retry only while it is enabled', async () => {
-  await start({ deliveries: { admin: { guards: [{ canActivate: () => true }], actor: () => 'grace' } } });
+  await start({
+    deliveries: { admin: { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'grace' } },
+  });
   const { own, id, receiver, publish } = await sender.customer();
   receiver.answer(() => 410);
   await publish();

@@ -38,7 +38,7 @@ describeInBrowser('in a browser', () => {
     'a filtered message and the confirmation of Cancel all are readable at $viewport.width pixels',
     async (screen) => {
       const portal = WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' });
-      const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
+      const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' };
       const sender = await start(
         { formats: { acme }, defaultFormat: 'acme' },
         { deliveries: { admin, imports: [portal, ImportModule] } },

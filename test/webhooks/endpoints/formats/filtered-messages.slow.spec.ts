@@ -16,7 +16,7 @@ const start = (workers = true) =>
       workers,
       deliveries: {
         channels: { webhooks: { retry: ['10h'] } },
-        admin: { guards: [{ canActivate: () => true }], actor: () => 'ada' },
+        admin: { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' },
         imports: [
           WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' }),
           DeliveriesCommandModule.forRoot(),

@@ -18,7 +18,7 @@ const options = {
   webhooks: { eventTypes, api: { guards: [{ canActivate: () => true }], tenantOf: () => 'a' } },
   deliveries: {
     ...rarePolls,
-    admin: { guards: [{ canActivate: () => true }] },
+    admin: { guards: [{ canActivate: () => true }], isOperator: () => true },
     imports: [WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' })],
   },
 };

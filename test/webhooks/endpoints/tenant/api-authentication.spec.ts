@@ -11,7 +11,7 @@ describe.each(platforms)('the JSON API on %s', (platform) => {
     sender = await SenderApp.start(database.url, {
       platform,
       webhooks: { api: { guards, tenantOf: ({ headers }) => headers['x-tenant'] } },
-      deliveries: { admin: { guards, actor: () => 'ada' } },
+      deliveries: { admin: { guards, isOperator: () => true, actor: () => 'ada' } },
     });
     keep(sender);
   });

@@ -57,7 +57,6 @@ export function tenantApiMetadata(
   const hostGuards: ConfiguredGuards = {
     guards,
     decorators,
-    exampleDecorator: 'Roles(Role.Owner)',
     refuse: (advice, cause) => new WebhookConfigurationError(`WebhooksModule: api: ${advice}`, cause),
   };
   return {

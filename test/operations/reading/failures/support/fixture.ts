@@ -71,7 +71,11 @@ export function useFailures() {
       sendTimeout: '30s',
       lease: '40s',
       channels: { handlers: { retry: ['1h', '1h'] }, post: { maxAttempts: 1 } },
-      admin: { guards: [OperatorGuard], canSeePayload: ({ user }: any) => user.name === 'grace' },
+      admin: {
+        guards: [OperatorGuard],
+        isOperator: () => true,
+        canSeePayload: ({ user }: any) => user.name === 'grace',
+      },
     });
     keep(fixture.app);
     fixture.operations = fixture.app.get(DeliveryOperations);

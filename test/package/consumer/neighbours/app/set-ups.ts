@@ -41,9 +41,16 @@ const globally = (provide: string, useClass: Type, scope?: Scope): Provider => (
 
 function cache(extend: (interceptor: any) => Type = (interceptor) => interceptor, scope?: Scope): SetUp {
   const { CacheInterceptor, CacheModule } = require('@nestjs/cache-manager');
+  // The recipe of docs/adopting.md.
+  @Injectable()
+  class AppCacheInterceptor extends CacheInterceptor {
+    protected isRequestCacheable(context: ExecutionContext): boolean {
+      return context.getClass().name !== 'HealthController' && super.isRequestCacheable(context);
+    }
+  }
   return {
     imports: [CacheModule.register({ ttl: 3_600_000 })],
-    providers: [globally(APP_INTERCEPTOR, extend(CacheInterceptor), scope)],
+    providers: [globally(APP_INTERCEPTOR, extend(AppCacheInterceptor), scope)],
   };
 }
 

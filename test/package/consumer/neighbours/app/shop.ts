@@ -21,7 +21,6 @@ import {
   deliveryEvent,
   DeliveryHandler,
   DeliveryRecorder,
-  Uncached,
 } from 'nest-deliveries';
 import { WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import {
@@ -103,7 +102,6 @@ class HealthController {
 
   @Get()
   @HealthCheck()
-  @Uncached()
   async ready(): Promise<object> {
     const result = await this.health.check([() => this.deliveries.readiness('deliveries', { degradedAs: 'up' })]);
     return { ...result, checks: (HealthController.checks += 1) };
@@ -139,6 +137,7 @@ export function shopModule(neighbours: readonly SetUp[]): Type {
         connection: process.env.DATABASE_URL,
         admin: {
           guards: [SignedIn],
+          isOperator: () => true,
           decorators: neighbours.flatMap(({ adminDecorators = [] }) => adminDecorators),
           signInPage: true,
           canSeePayload: ({ user }: any) => user.name === 'grace',
