@@ -240,7 +240,7 @@ export const mutants = [
   },
   {
     rule: 'Deliveries of a rolled-back savepoint are not inserted',
-    file: 'libs/queue/src/recording/record/delivery-recorder.ts',
+    file: 'libs/queue/src/recording/record/delivery-inserter.ts',
     test: 'test/queue/recording/record.spec.ts',
     changes: [['surviving.has(eventId)', "surviving.size >= 0 && eventId !== ''"]],
   },

@@ -302,8 +302,8 @@ export type { Groups } from './channels/rates/refused-groups';
 // Recording
 export type { BuiltInEvents } from './recording/reactions/built-in-events';
 export { jsonText, maxPayloadBytes, optionalSubject } from './recording/record/check-draft';
-export type { RecordedDelivery } from './recording/record/delivery-inserter';
-export { DeliveryRecorder, type DraftOf, type RecordedEvent } from './recording/record/delivery-recorder';
+export type { RecordedDelivery, RecordedEvent } from './recording/record/plan';
+export { DeliveryRecorder, type DraftOf } from './recording/record/delivery-recorder';
 export { adviceForJobOption, jobOptionError } from './recording/record/job-options';
 export { refuseSurplusArgument } from './recording/record/surplus-argument';
 export { applyClassRules } from './recording/record/instances/class-rules';

@@ -19,8 +19,11 @@ import { Queue } from './database/queue';
 import { BuiltInEvents } from './recording/reactions/built-in-events';
 import { Reactions } from './recording/reactions/reactions';
 import { CommitWatch } from './database/wake-up/commit-watch';
+import { RecordingBatches } from './recording/record/batches';
 import { DeliveryInserter } from './recording/record/delivery-inserter';
 import { DeliveryRecorder } from './recording/record/delivery-recorder';
+import { Enqueuer } from './recording/record/enqueuer';
+import { EventWriter } from './recording/record/event-writer';
 import { QueryInserter } from './recording/record/query-inserter';
 import { Ticker } from './upkeep/schedule/ticker';
 import { QueueSeam } from './seam/queue-seam';
@@ -57,6 +60,9 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     UnwantedEvents,
     CallerTransactions,
     SurroundingTransaction,
+    EventWriter,
+    Enqueuer,
+    RecordingBatches,
     DeliveryInserter,
     QueryInserter,
     CommitWatch,

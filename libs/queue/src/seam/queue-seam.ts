@@ -17,7 +17,8 @@ import { SurroundingTransaction } from '../database/transaction/surrounding-tran
 import type { ScanPath } from '../core/delivery/row';
 import { CommitWatch } from '../database/wake-up/commit-watch';
 import { OwnTransaction } from '../database/transaction/own-transaction';
-import { DeliveryRecorder, type RecordedEvent } from '../recording/record/delivery-recorder';
+import { DeliveryRecorder } from '../recording/record/delivery-recorder';
+import type { RecordedEvent } from '../recording/record/plan';
 import type { EventWithRow, RowKind } from '../recording/rows/row-kind';
 import { RowRecorder } from '../recording/rows/row-recorder';
 import type { QueuedEmailAccess } from '../core/built-in-channels/email-rows';

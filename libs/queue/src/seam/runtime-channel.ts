@@ -3,7 +3,7 @@ import type { ChannelHandler } from '../channels/registry/channel.decorator';
 import { type CallerTransaction, type Transaction } from '../database/transaction/caller-transaction';
 import type { DeliveryDraft } from '../core/delivery/delivery';
 import { CommitWatch } from '../database/wake-up/commit-watch';
-import type { RecordedDelivery } from '../recording/record/delivery-inserter';
+import type { RecordedDelivery } from '../recording/record/plan';
 import { DeliveryRecorder } from '../recording/record/delivery-recorder';
 import type { DeliveredByHand } from '../workers/attempt/call-result';
 import { DeliveryWorkers } from '../workers/worker/delivery-workers';

@@ -1,4 +1,4 @@
-import { prepared, type PreparedStatement } from './host-connection';
+import { prepared } from './host-connection';
 import { numberParameters, placeholders } from './named-sql';
 import { ownTypes } from './type-parsers';
 
@@ -80,8 +80,6 @@ export class GuardedStatement {
    * differently, or null if the transaction has ended.
    */
   readonly answered: StatementText;
-  /** A faster form that replaces `plain` where statements can be prepared. It takes the values without the token. */
-  declare readonly cheaper?: PreparedStatement;
 
   /**
    * @param parts the statement's common table expressions

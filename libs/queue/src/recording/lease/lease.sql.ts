@@ -1,7 +1,5 @@
-import type { GuardedStatement } from '../../database/connections/guarded-statement';
 import { toArrayLiteral, byId } from '../../core/delivery/row';
 import { handlersChannel } from '../../core/delivery/handler-rows';
-import { callWithStory, enteringCallWithStory, type StoryCall } from '../story/story.sql';
 import { NamedSql } from '../../database/connections/named-sql';
 
 /** The arguments of `record_leased` after the call's token. */
@@ -18,24 +16,6 @@ export const recordLeasedParameters = [
   'leaseMs',
   'checkedDatabase',
 ] as const;
-
-/**
- * The two statements that call `record_leased`: as the first statement of a call, and in a transaction that was
- * entered.
- */
-export type LeasingStatements = Record<'entering' | 'entered', GuardedStatement>;
-
-/**
- * Builds the statements that record an event with leased deliveries.
- *
- * @param of the function that also stores the event's subject or story (searchable names and cause), if it has one
- */
-export function leasingStatements(schema: string, of?: StoryCall['of']): LeasingStatements {
-  return {
-    entering: enteringCallWithStory(schema, 'record_leased', recordLeasedParameters, of),
-    entered: callWithStory(schema, 'record_leased', recordLeasedParameters, of),
-  };
-}
 
 /** A row of {@link confirmSql}: the state of one leased delivery and of the transaction that recorded it. */
 export interface ConfirmationRow {

@@ -8,11 +8,10 @@ import { handlersChannel } from '../../core/delivery/handler-rows';
 import type { Claim } from '../../core/delivery/row';
 import { LaneHolds } from '../../channels/pause/lane-holds';
 import { Queue } from '../../database/queue';
-import type { StoryCall } from '../story/story.sql';
 import { WakeUps } from '../../database/wake-up/wake-ups';
 import { Confirmations } from './confirmations';
 import type { HandlerSlots } from './handler-slots';
-import { type ConfirmationRow, type LeasingStatements, leasingStatements, returnAtExitSql } from './lease.sql';
+import { type ConfirmationRow, returnAtExitSql } from './lease.sql';
 import { type DeliveryToLease, type EventToLease, LeasedEvent } from './leased-event';
 import { LeaseStarter } from './lease-starter';
 import { SharedChecks } from './shared-checks';
@@ -36,10 +35,10 @@ const toDueWork = ({ event, deliveries }: LeasedEvent): DueWork[] =>
     handlers: [draft.lane],
   }));
 
-/** The statements and parameters with which the recorder writes an event and the leases of its deliveries. */
+/** An event that is about to be recorded with leases. */
 export interface LeaseOffer {
   readonly leased: LeasedEvent;
-  readonly statements: LeasingStatements;
+  /** The arguments of `record_leased` after the call's token. */
   readonly values: readonly (string | null)[];
 }
 
@@ -57,11 +56,6 @@ export class RecordedLeases {
   /** Asks PostgreSQL whether leased events have committed, when their connection doesn't prove it. */
   private readonly confirmations: Confirmations;
   private readonly checks: SharedChecks;
-  /**
-   * The statements that record with a lease: for a plain event, for one with a subject, and for one with a story
-   * (searchable names and cause).
-   */
-  private readonly statements: Record<StoryCall['of'] | 'plain', LeasingStatements>;
   /** The leased events, from their offer until each of their deliveries has started or was returned. */
   private readonly events = new Set<LeasedEvent>();
   /** The leases that the next statement returns to the queue, with their events. */
@@ -76,14 +70,8 @@ export class RecordedLeases {
     private readonly holds: LaneHolds,
     private readonly wakeUps: WakeUps,
   ) {
-    const { schema } = queue;
     this.confirmations = new Confirmations(database, (leased, rows) => this.onConfirmed(leased, rows));
     this.checks = new SharedChecks(holds);
-    this.statements = {
-      plain: leasingStatements(schema),
-      record_subject: leasingStatements(schema, 'record_subject'),
-      record_story: leasingStatements(schema, 'record_story'),
-    };
   }
 
   /** Begins the warm-up, after which events are recorded with leases. Call it when the handlers' workers start. */
@@ -104,12 +92,7 @@ export class RecordedLeases {
    *
    * @returns undefined if the deliveries should be claimed as usual
    */
-  offer(
-    connection: object,
-    event: EventToLease,
-    deliveries: readonly DeliveryToLease[],
-    story: StoryCall | undefined,
-  ): LeaseOffer | undefined {
+  offer(connection: object, event: EventToLease, deliveries: readonly DeliveryToLease[]): LeaseOffer | undefined {
     const { slots, events } = this;
     if (events.size >= maxLeasedEvents || slots.isBehind() || this.handlers.incomingFor(event.type).length > 0) {
       return undefined;
@@ -123,9 +106,7 @@ export class RecordedLeases {
     const leased = new LeasedEvent(connection, event, deliveries, this.checks.find(deliveries));
     // The event is tracked before the write, because a statement whose answer is lost may have written.
     this.track(leased);
-    const values = leased.toParameters(slots.leaseMs);
-    if (story) values.push(...story.values);
-    return { leased, statements: this.statements[story?.of ?? 'plain'], values };
+    return { leased, values: leased.toParameters(slots.leaseMs) };
   }
 
   /**

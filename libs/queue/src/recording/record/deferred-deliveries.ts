@@ -4,7 +4,7 @@ import { hasLatestOnlyKey } from '../../core/delivery/handler-rows';
 import { TransactionRequiredError } from '../../core/errors';
 import type { Batch, CallerTransaction } from '../../database/transaction/caller-transaction';
 import { notStoredError } from '../../database/transaction/refusals';
-import type { NewDelivery } from './delivery-inserter';
+import type { NewDelivery } from './plan';
 
 /**
  * Appends the mark $2 to a setting of the transaction, and returns all marks. Rolling back a savepoint removes the

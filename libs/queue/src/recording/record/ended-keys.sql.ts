@@ -1,5 +1,5 @@
 import { GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
-import type { DeliveryRow } from './insert.sql';
+import type { DeliveryRow } from './columns';
 
 /** A draft that is a repeat, and the delivery that has its key. */
 export interface HeldKey {

@@ -1,7 +1,7 @@
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
 import type { StoryCall } from '../story/story.sql';
-import type { NewDelivery } from './delivery-inserter';
-import type { DeliveryRow, NewEvent } from './insert.sql';
+import type { DeliveryRow, NewEvent } from './columns';
+import type { InsertCall } from './insert.sql';
 
 /**
  * A row of another table that belongs to an event, such as the body of a queued email. It brings its own statements.
@@ -13,15 +13,13 @@ export interface EventRow {
   /** Inserts the row before its event, so that a commit between the statements leaves no delivery without it. */
   insert(tx: CallerTransaction): Promise<unknown>;
   /** Replaces `insert` if one statement can write the row, the event and its deliveries, because none has a key. */
-  readonly insertWithEvent?:
-    | ((tx: CallerTransaction, event: NewEvent, deliveries: NewDelivery[], story?: StoryCall) => Promise<void>)
-    | undefined;
+  readonly insertWithEvent?: ((tx: CallerTransaction, call: InsertCall) => Promise<void>) | undefined;
   /** Replaces `insert` for a row with a dedupe key, which is inserted together with its delivery. */
   readonly keyed?: KeyedRow | undefined;
 }
 
 /** How an {@link EventRow} with a dedupe key is written. */
-interface KeyedRow {
+export interface KeyedRow {
   /** Whether this delivery of the event is the one that gets the dedupe key. */
   readonly isOwner: (delivery: DeliveryRow) => boolean;
   /** Inserts the row and all of `rows` unless the key is taken, and returns the delivery that has the key. */

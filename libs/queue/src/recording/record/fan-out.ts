@@ -8,9 +8,7 @@ import { type DeliveryDraft, type DeliveryEvent, DraftQuery } from '../../core/d
 import { currentTraceparent } from '../../core/process/tracing';
 import { namesOfDraft, namingOf } from '../story/names';
 import { checkDraft, checkDraftList, checkEvent } from './check-draft';
-import type { NewDelivery } from './delivery-inserter';
-import type { NewEvent } from './insert.sql';
-import type { EventQuery } from './query-inserter';
+import type { EventQuery, NewDelivery, RecordPlan } from './plan';
 import { RecordSize } from './record-size';
 
 /** A validated draft, with the names by which operators can find its delivery. */
@@ -45,23 +43,15 @@ export function newDelivery(eventId: string, { draft, names }: NamedDraft): NewD
   return { id, eventId, draft, names, ordinal: null, traceparent: currentTraceparent(), recorded };
 }
 
-/** The events of one call, and the deliveries and queries that the channels have returned for them. */
-export interface FanOutResult {
-  readonly events: Omit<NewEvent, 'deliveryIds'>[];
-  /** One list of deliveries for each event, in the order of the events. */
-  readonly deliveries: NewDelivery[][];
-  readonly queries: EventQuery[];
-}
-
 /**
  * Calls every channel and checks all drafts before anything is written, so that an invalid draft leaves nothing behind.
  * It can run synchronously until a channel has to be awaited. If none has to be, the call saves a round trip.
  */
 export class FanOut {
   /** The generator that calls the channels, and pauses at each one that has to be awaited. */
-  private readonly steps: Generator<unknown, FanOutResult, unknown>;
+  private readonly steps: Generator<unknown, RecordPlan, unknown>;
   /** The generator's latest step: either the value that it waits for, or its result. */
-  private lastStep: IteratorResult<unknown, FanOutResult> = { done: false, value: undefined };
+  private lastStep: IteratorResult<unknown, RecordPlan> = { done: false, value: undefined };
 
   /** @param eventId the id of the only event, if the caller has chosen it */
   constructor(
@@ -80,7 +70,7 @@ export class FanOut {
    * @returns undefined if a channel is asynchronous, or if something is invalid. {@link finish} then continues, or
    *   throws
    */
-  trySync(): FanOutResult | undefined {
+  trySync(): RecordPlan | undefined {
     try {
       this.lastStep = this.steps.next();
     } catch (error) {
@@ -97,7 +87,7 @@ export class FanOut {
    *
    * @throws InvalidDraftError, and any error that a channel throws
    */
-  async finish(): Promise<FanOutResult> {
+  async finish(): Promise<RecordPlan> {
     while (!this.lastStep.done) this.lastStep = this.steps.next(await this.lastStep.value);
     return this.lastStep.value;
   }
@@ -110,9 +100,9 @@ function* fanOutSteps(
   events: readonly DeliveryEvent[],
   tx: TransactionHandle,
   eventId: string | undefined,
-): Generator<unknown, FanOutResult, unknown> {
+): Generator<unknown, RecordPlan, unknown> {
   const size = new RecordSize();
-  const result: FanOutResult = {
+  const result: RecordPlan = {
     events: events.map((event) => {
       const checked = checkEvent(event);
       size.addEvent(checked.payload);

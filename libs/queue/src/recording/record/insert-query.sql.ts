@@ -1,6 +1,6 @@
 import { GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
 import { maxNameLength } from '../story/names';
-import { anyId } from './insert.sql';
+import { anyId } from './columns';
 
 /** The parameters of {@link insertQuery}, which follow those of the caller's query. */
 export const insertQueryParameters = [

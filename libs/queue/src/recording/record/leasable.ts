@@ -1,18 +1,18 @@
 import { handlersChannel } from '../../core/delivery/handler-rows';
-import type { FanOutResult } from './fan-out';
 import { hasOne } from './has-one';
+import type { RecordPlan } from './plan';
 
-/** The result of a fan-out for exactly one event. */
-type SingleEventFanOut = FanOutResult & {
-  readonly events: [FanOutResult['events'][number]];
-  readonly deliveries: [FanOutResult['deliveries'][number]];
+/** A plan with exactly one event. */
+type SingleEventPlan = RecordPlan & {
+  readonly events: [RecordPlan['events'][number]];
+  readonly deliveries: [RecordPlan['deliveries'][number]];
 };
 
 /**
  * Whether `record_leased` can write all that a call records: one event, for handlers that may run at once. A delivery
  * with a recipient doesn't qualify, because it could be purged before its commit.
  */
-export function isLeasable(plan: FanOutResult): plan is SingleEventFanOut {
+export function isLeasable(plan: RecordPlan): plan is SingleEventPlan {
   const { events, deliveries: deliveriesByEvent, queries } = plan;
   return (
     hasOne(events) &&

@@ -3,22 +3,13 @@ import type { CallerTransaction } from '../../database/transaction/caller-transa
 import type { GuardedStatement } from '../../database/connections/guarded-statement';
 import { orderValues } from '../../database/connections/named-sql';
 import type { DueWork } from '../../core/delivery/due-work';
-import type { DraftQuery } from '../../core/delivery/delivery';
-import { InvalidDraftError } from '../../core/errors';
+import { DeliveriesError, InvalidDraftError } from '../../core/errors';
 import { Queue } from '../../database/queue';
 import { maxDestinationLength, maxLaneLength, maxPayloadBytes, maxRecipientBytes } from './check-draft';
 import { insertQuery, insertQueryParameters, deleteEvents } from './insert-query.sql';
 import { toArrayLiteral } from '../../core/delivery/row';
 import { currentTraceparent } from '../../core/process/tracing';
-
-/** A channel's query, and the event that its deliveries belong to. */
-export interface EventQuery {
-  readonly eventId: string;
-  readonly channel: string;
-  readonly query: DraftQuery;
-  /** Whether the destinations are stored as account names, by which operators find the deliveries. */
-  readonly hasAccounts: boolean;
-}
+import type { EventQuery, RecordPlan } from './plan';
 
 /** The rule that an InvalidDraftError states for each column that a channel's query can get wrong. */
 const rulesByColumn: Readonly<Record<string, string>> = {
@@ -50,11 +41,39 @@ export class QueryInserter {
   }
 
   /**
+   * Inserts the deliveries that a plan's queries produce. The rows of a query can only be checked when it runs, which
+   * is after its event was written. If a row is invalid, all events of the plan are deleted again.
+   *
+   * @returns the number of deliveries by event id, and those that are due
+   * @throws InvalidDraftError
+   */
+  async insertAll(
+    tx: CallerTransaction,
+    { events, queries }: RecordPlan,
+  ): Promise<{ counts: Map<string, number>; due: DueWork[] }> {
+    const counts = new Map<string, number>();
+    const due: DueWork[] = [];
+    try {
+      for (const query of queries) {
+        const inserted = await this.insert(tx, query);
+        counts.set(query.eventId, inserted.count + (counts.get(query.eventId) ?? 0));
+        due.push(...inserted.due);
+      }
+    } catch (error) {
+      const eventIds = events.map(({ id }) => id);
+      // Any other error has aborted the transaction, including the inserts.
+      if (error instanceof DeliveriesError) await this.deleteRecorded(tx, eventIds);
+      throw error;
+    }
+    return { counts, due };
+  }
+
+  /**
    * Runs a channel's query, and inserts a delivery for each of its rows.
    *
    * @throws InvalidDraftError if a row is invalid; nothing is inserted then
    */
-  async insert(
+  private async insert(
     tx: CallerTransaction,
     { eventId, channel, query, hasAccounts }: EventQuery,
   ): Promise<{ count: number; due: DueWork[] }> {

@@ -1,6 +1,6 @@
 import { GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
 import { NamedSql } from '../../database/connections/named-sql';
-import type { DeliveryRow } from './insert.sql';
+import type { DeliveryRow } from './columns';
 
 /** A delivery that was left out because its dedupe key was taken. `recorded` has the id of the first delivery. */
 interface Repeat extends DeliveryRow {

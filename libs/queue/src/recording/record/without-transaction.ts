@@ -1,7 +1,7 @@
 import type { TransactionHandle } from '../../database/clients/adapter';
 import type { DeliveryEvent } from '../../core/delivery/delivery';
 import { TransactionRequiredError } from '../../core/errors';
-import type { FanOutResult } from './fan-out';
+import type { RecordPlan } from './plan';
 
 /** How many event types that need a transaction are remembered. It limits memory if types are generated. */
 const maxRememberedTypes = 1_000;
@@ -21,8 +21,8 @@ export class TransactionlessFanOut {
    */
   async tryFanOut(
     events: readonly DeliveryEvent[],
-    fanOut: (tx: TransactionHandle) => Promise<FanOutResult>,
-  ): Promise<FanOutResult | undefined> {
+    fanOut: (tx: TransactionHandle) => Promise<RecordPlan>,
+  ): Promise<RecordPlan | undefined> {
     const types = events.map((event): unknown => Object(event).type);
     if (types.some((type) => this.typesNeedingTransaction.includes(type))) return undefined;
     let isUsed = false;

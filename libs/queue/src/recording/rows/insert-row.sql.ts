@@ -1,41 +1,20 @@
-import { answerStatement, GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
-import { prepared } from '../../database/connections/host-connection';
-import { numberParameters, orderValues, placeholders } from '../../database/connections/named-sql';
+import { GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
+import { numberParameters, orderValues } from '../../database/connections/named-sql';
+import { dedupedColumns, deliveriesToJson, deliveryColumns, eventsToJson } from '../record/columns';
+import { insertDedupedSql } from '../record/dedupe.sql';
 import type { KeyedEvent } from '../record/event-row';
-import {
-  dedupedValues,
-  insertDedupedSql,
-  insertManyValues,
-  insertOneSql,
-  type Inserts,
-  recordManyParameters,
-  recordOneParameters,
-} from '../record/insert.sql';
-import { type StoryCall, storyParameters, storySql } from '../story/story.sql';
+import type { ExtraWork } from '../record/insert.sql';
+import { storyParameters, storySql } from '../story/story.sql';
 import type { RowKey, RowKind } from './row-kind';
 
 const rowParameters = ['rowEventId', 'rowContent'] as const;
 
-/** Builds the inserts that also write an event's row. Their last two values are the event's id and the row's content. */
-export function insertsWithRow(schema: string, kind: RowKind, storyFunction?: StoryCall['of']): Inserts {
-  const insertRow = kind.insertSql(schema);
-  const lastParameters = [...(storyFunction ? storyParameters[storyFunction] : []), ...rowParameters];
-  const build = (name: string, parameters: readonly string[]): GuardedStatement => {
-    const call = `${schema}.${name}($token, ${placeholders(parameters)})`;
-    const sql = `WITH stored AS (${insertRow} WHERE ${isOpen('$token')})
-SELECT ${storyFunction ? storySql(schema, storyFunction, call) : call} AS answer`;
-    const text = numberParameters(['token', ...parameters, ...lastParameters], sql);
-    return answerStatement(`deliveries_record_${kind.noun}`, text);
-  };
-  const one = build('record_one', recordOneParameters);
-  const many = build('record_many', recordManyParameters);
-  // Only the usual case, an event with one name, has a cheaper statement.
-  if (storyFunction !== 'record_subject') return { one, many };
-  const inserts = insertOneSql(schema, `stored AS (${insertRow}), `);
-  const sql = `${inserts} RETURNING ${storySql(schema, storyFunction, `''`)}`;
-  const text = numberParameters([...recordOneParameters, ...lastParameters], sql);
-  return { one: Object.assign(one, { cheaper: prepared(`deliveries_insert_${kind.noun}`, text) }), many };
-}
+/** Makes the insert of an event write its row too. The last two values are the event's id and the row's content. */
+export const storingRow = (kind: RowKind): ExtraWork => ({
+  name: kind.noun,
+  parameters: rowParameters,
+  sql: (schema) => `stored AS (${kind.insertSql(schema)} WHERE ${isOpen('$token')})`,
+});
 
 const keyedParametersOf = ({ dedupe }: RowKind): string[] => [
   'token',
@@ -76,16 +55,14 @@ export interface KeyedRows extends KeyedEvent {
 export function keyedRowValues(kind: RowKind, token: string | null, rows: KeyedRows): (string | null)[] {
   const { eventId } = rows.delivery;
   const draft = { ...rows.delivery.draft, dedupeKey: rows.key.stored, dedupeDigest: eventId };
-  const [, delivery] = dedupedValues(token, [{ ...rows.delivery, draft }]);
-  const [, events, others] = insertManyValues(token, rows.events, rows.others);
   const named: Record<string, string | null> = {
     ...rows.key.values,
     token,
-    delivery: delivery!,
+    delivery: deliveriesToJson(dedupedColumns, [{ ...rows.delivery, draft }]),
     rowEventId: eventId,
     rowContent: rows.content,
-    events: events!,
-    others: others!,
+    events: eventsToJson(rows.events),
+    others: deliveriesToJson(deliveryColumns, rows.others),
   };
   return [...orderValues(keyedParametersOf(kind), named), ...rows.story.values];
 }

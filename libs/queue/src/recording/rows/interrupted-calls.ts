@@ -13,8 +13,8 @@ import { describeCallers, type NamedCall } from '../../database/transaction/misu
 import { isAbortedError } from '../../database/transaction/refusals';
 import type { SurroundingTransaction } from '../../database/transaction/surrounding-transaction';
 import type { TransactionFate } from '../../database/transaction/transaction-fate';
-import type { RecordedEvent } from '../record/delivery-recorder';
 import type { EventRow } from '../record/event-row';
+import type { RecordedEvent } from '../record/plan';
 import type { RowCall } from './row-call';
 import type { RowKind } from './row-kind';
 

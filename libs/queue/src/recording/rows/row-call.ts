@@ -1,7 +1,8 @@
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
 import type { NamedCall } from '../../database/transaction/misuse-warnings';
-import type { RecordedEvent, RowWriter } from '../record/delivery-recorder';
+import type { RowWriter } from '../record/delivery-recorder';
 import type { EventRow } from '../record/event-row';
+import type { RecordedEvent } from '../record/plan';
 import type { EventWithRow } from './row-kind';
 
 /** Inserts one call's event and row, and notes how far that has got in the caller's transaction. */

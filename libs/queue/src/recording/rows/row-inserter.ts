@@ -1,29 +1,24 @@
 import { DedupeUnsettledError } from '../../core/errors';
 import type { GuardedStatement } from '../../database/connections/guarded-statement';
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
-import { buildInsert, maxDedupeTries } from '../record/delivery-inserter';
+import { maxDedupeTries } from '../record/dedupe-inserter';
 import type { EventRow, KeyHolder } from '../record/event-row';
-import type { Inserts } from '../record/insert.sql';
-import type { StoryCall } from '../story/story.sql';
-import { insertKeyedRow, insertsWithRow, type KeyedRows, keyedRowValues } from './insert-row.sql';
+import { type ExtraWork, insertStatement, insertValues } from '../record/insert.sql';
+import { insertKeyedRow, type KeyedRows, keyedRowValues, storingRow } from './insert-row.sql';
 import type { EventWithRow, RowKind } from './row-kind';
 
 /** Writes a row in one statement with its event and deliveries, on the caller's connection. */
 export class RowInserter {
-  /** The statements for a row without a dedupe key, by the function that stores its story. `plain` stores none. */
-  private readonly inserts: Record<StoryCall['of'] | 'plain', Inserts>;
+  /** What the insert of an event does for a row without a dedupe key. */
+  private readonly storingRow: ExtraWork;
   /** The statement that inserts a row if its dedupe key is unused. */
   private readonly keyedInsert: GuardedStatement;
 
   constructor(
-    schema: string,
+    private readonly schema: string,
     private readonly kind: RowKind,
   ) {
-    this.inserts = {
-      plain: insertsWithRow(schema, kind),
-      record_subject: insertsWithRow(schema, kind, 'record_subject'),
-      record_story: insertsWithRow(schema, kind, 'record_story'),
-    };
+    this.storingRow = storingRow(kind);
     this.keyedInsert = insertKeyedRow(schema, kind);
   }
 
@@ -40,10 +35,10 @@ export class RowInserter {
       };
       return { eventId, insert, keyed };
     }
-    const insertWithEvent: EventRow['insertWithEvent'] = async (tx, event, deliveries, story) => {
+    const insertWithEvent: EventRow['insertWithEvent'] = async (tx, call) => {
       const content = await given.content(eventId);
-      const { statement, values } = buildInsert(this.inserts, tx.token, [event], deliveries, story);
-      await tx.query(statement, [...values, event.id, content]);
+      const statement = insertStatement(this.schema, call, this.storingRow);
+      await tx.answer(statement, [tx.token, ...insertValues(call), eventId, content]);
     };
     return { eventId, insert, insertWithEvent };
   }

@@ -1,10 +1,5 @@
 import { NIL } from 'uuid';
-import {
-  answerStatement,
-  enteringCall,
-  guardedCall,
-  type GuardedStatement,
-} from '../../database/connections/guarded-statement';
+import { answerStatement, type GuardedStatement } from '../../database/connections/guarded-statement';
 import { numberParameters, orderValues, placeholders } from '../../database/connections/named-sql';
 import { toArrayLiteral } from '../../core/delivery/row';
 import type { Cause } from './cause';
@@ -129,7 +124,7 @@ export const storyAloneSql = (schema: string, of: StoryCall['of']): string =>
   numberParameters(storyParameters[of], `SELECT ${storySql(schema, of, `''`)}`);
 
 /**
- * Builds the statement for a {@link guardedCall} that is wrapped in a {@link StoryCall}, if there is one.
+ * Builds the statement for a `guardedCall` that is wrapped in a {@link StoryCall}.
  *
  * @param parameters the names of the function's arguments after the token
  */
@@ -137,26 +132,12 @@ export function callWithStory(
   schema: string,
   name: string,
   parameters: readonly string[],
-  of: StoryCall['of'] | undefined,
+  of: StoryCall['of'],
 ): GuardedStatement {
-  if (!of) return guardedCall(schema, name, parameters);
   const call = `${schema}.${name}($token, ${placeholders(parameters)})`;
   const sql = `SELECT ${storySql(schema, of, call)} AS answer`;
   return answerStatement(
     `deliveries_${name}_${of.slice('record_'.length)}`,
     numberParameters(['token', ...parameters, ...storyParameters[of]], sql),
   );
-}
-
-/** Builds the variant of {@link callWithStory} that also enters the caller's transaction; see {@link enteringCall}. */
-export function enteringCallWithStory(
-  schema: string,
-  name: string,
-  parameters: readonly string[],
-  of: StoryCall['of'] | undefined,
-): GuardedStatement {
-  const call = `${schema}.${name}(NULL, ${placeholders(parameters)})`;
-  return of
-    ? enteringCall(schema, storySql(schema, of, call), [...parameters, ...storyParameters[of]])
-    : enteringCall(schema, call, parameters);
 }

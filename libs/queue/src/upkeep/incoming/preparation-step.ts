@@ -3,7 +3,8 @@ import type { LocalHandler, StoredHandler } from '../../channels/registry/known-
 import { hasLatestOnlyKey, isDedupedUntilEnded } from '../../core/delivery/handler-rows';
 import { takeOrdinals } from '../../channels/order/ordinals.sql';
 import type { ReactionCause, Reactions } from '../../recording/reactions/reactions';
-import { assignOrdinals, type NewDelivery } from '../../recording/record/delivery-inserter';
+import { assignOrdinals } from '../../recording/record/ordinals';
+import type { NewDelivery } from '../../recording/record/plan';
 import { keyedDraftsJson, lockOrFreeKeysSql } from '../../recording/record/ended-keys.sql';
 import { checkAndNameDraft, newDelivery } from '../../recording/record/fan-out';
 import { classOf } from '../../core/thrown/describe-thrown';
