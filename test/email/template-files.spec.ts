@@ -1,6 +1,6 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { checkTemplateFolder, email, emailAddress, emailKind, field, previewEmails } from 'nest-deliveries/email';
 import { loadTemplates } from '../../libs/email/src/compose/check-templates';
 import { Composer } from '../../libs/email/src/compose/composer';
@@ -20,7 +20,10 @@ function folderWith(files: Record<string, string | Buffer>): string {
   const folder = mkdtempSync(join(tmpdir(), 'templates-'));
   folders.push(folder);
   mkdirSync(join(folder, 'parts'));
-  for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content);
+  for (const [name, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, name)), { recursive: true });
+    writeFileSync(join(folder, name), content);
+  }
   return folder;
 }
 
@@ -68,6 +71,30 @@ describe('templates as editors save them', () => {
     expect(checkTemplateFolder(folder, [hello])).toEqual([
       expect.stringMatching(/button\.html\.hbs:1: .*save it as UTF-8/),
     ]);
+  });
+});
+
+describe('templates that would be ignored', () => {
+  it.each([
+    'de/hello.text.hbs',
+    'de/parts/button.html.hbs',
+    'parts/de/button.html.hbs',
+    'partials/button.html.hbs',
+    'pt-BR/hello.html.handlebars',
+    'hello.de.text.handlebars',
+    'hello.de.handlebars',
+    'hello.de.text.HBS',
+    'parts/button.html.handlebars',
+  ])('%s is named at the start', (name) => {
+    const folder = folderWith({ ...halves('hello', 'Hello'), [name]: 'Hallo' });
+    expect(() => compose(folder)).toThrow(`${name}:1: `);
+    expect(() => compose(folder)).toThrow('<name>.pt-BR.text.hbs');
+  });
+
+  it('other files, and the templates of a mailer in a folder below, are left alone', () => {
+    const others = ['README.md', 'images/logo.png', 'mailer/hello.hbs', '..data/hello.text.hbs', 'hello.text.hbs~'];
+    const folder = folderWith({ ...halves('hello', 'Hello'), ...Object.fromEntries(others.map((name) => [name, ''])) });
+    expect(checkTemplateFolder(folder, [hello])).toEqual([]);
   });
 });
 

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { EmailTemplateError } from '../errors';
 import { languageTag } from './language';
@@ -7,13 +7,19 @@ import type { TemplateFile } from './templates';
 
 /** Matches `<name>[.<language>].<text|html>.hbs`, and captures those three parts. */
 const templateFileNamePattern = /^([a-z][a-z0-9-]*)(?:\.([\w-]+))?\.(text|html)\.hbs$/;
+/** Matches the endings of Handlebars files. Only `.hbs` is read, and the others are refused instead of ignored. */
+const handlebarsEndingPattern = /\.(?:hbs|handlebars)$/i;
+/** Matches the names that only our templates have. A folder below ours may hold those of a mailer. */
+const halfEndingPattern = /\.(?:text|html)\.(?:hbs|handlebars)$/i;
+
+const translationAdvice = 'A translation has a language tag after its name: <name>.pt-BR.text.hbs.';
 
 /**
  * Reads the templates of a folder: kinds from the folder itself, partials from `parts/`. Missing partials are taken
  * from this package.
  *
  * @param advice what else to do if the folder does not exist
- * @throws EmailTemplateError when the folder does not exist
+ * @throws EmailTemplateError when the folder does not exist, or has a template with a wrong name or in a wrong place
  */
 export function readTemplates(folder: string, advice?: string): TemplateFile[] {
   if (!existsSync(folder)) {
@@ -21,6 +27,13 @@ export function readTemplates(folder: string, advice?: string): TemplateFile[] {
     throw new EmailTemplateError(advice ? `${problem} ${advice}.` : problem);
   }
   const partsFolder = join(folder, 'parts');
+  const misplaced = findTemplatesBelow(folder).filter(
+    (path) => ![join(folder, '.'), partsFolder].includes(dirname(path)),
+  );
+  if (misplaced.length > 0) {
+    const problem = `templates must be directly in ${displayPath(folder)}, or in its folder parts. ${translationAdvice}`;
+    throw new EmailTemplateError(misplaced.map((path) => `${displayPath(path)}:1: ${problem}`).join('\n'));
+  }
   const parts = existsSync(partsFolder) ? readTemplateFolder(partsFolder, 'part') : [];
   const isNotOverridden = (file: TemplateFile): boolean => !parts.some((other) => isSameTemplate(other, file));
   return [
@@ -30,6 +43,22 @@ export function readTemplates(folder: string, advice?: string): TemplateFile[] {
   ];
 }
 
+/** Returns the paths of the text and HTML templates in a folder, and in `depth` levels of folders below it. */
+function findTemplatesBelow(folder: string, depth = 2): string[] {
+  return visibleNamesIn(folder).flatMap((name) => {
+    const path = join(folder, name);
+    if (halfEndingPattern.test(name)) return path;
+    const isFolder = statSync(path, { throwIfNoEntry: false })?.isDirectory();
+    return isFolder && depth > 0 ? findTemplatesBelow(path, depth - 1) : [];
+  });
+}
+
+/** Lists a folder. Editors, macOS and Kubernetes leave hidden entries such as `._welcome.text.hbs` and `..data`. */
+const visibleNamesIn = (folder: string): string[] =>
+  readdirSync(folder)
+    .filter((name) => !name.startsWith('.'))
+    .toSorted();
+
 /** Whether two files have the same name, format and language. */
 const isSameTemplate = (one: TemplateFile, other: TemplateFile): boolean =>
   one.name === other.name && one.half === other.half && one.language === other.language;
@@ -37,15 +66,14 @@ const isSameTemplate = (one: TemplateFile, other: TemplateFile): boolean =>
 /** Reads the `.hbs` files directly in a folder, as templates of kinds or as partials. */
 function readTemplateFolder(folder: string, role: TemplateFile['role']): TemplateFile[] {
   const files: TemplateFile[] = [];
-  for (const file of readdirSync(folder).toSorted()) {
-    // Editors and macOS leave hidden files such as `._welcome.text.hbs`.
-    if (!file.endsWith('.hbs') || file.startsWith('.')) continue;
+  for (const file of visibleNamesIn(folder)) {
+    if (!handlebarsEndingPattern.test(file)) continue;
     const path = displayPath(join(folder, file));
     const [, name, tag, half] = templateFileNamePattern.exec(file) ?? [];
     const language = languageTag(tag);
     if (name === undefined || (tag !== undefined && language === undefined)) {
       throw new EmailTemplateError(
-        `${path}:1: templates must be named <name>.text.hbs or <name>.html.hbs. A translation has a language tag after its name: <name>.pt-BR.text.hbs.`,
+        `${path}:1: templates must be named <name>.text.hbs or <name>.html.hbs. ${translationAdvice}`,
       );
     }
     const text = decodeTemplate(readFileSync(join(folder, file)));
