@@ -10,7 +10,7 @@ import { emailAddress } from 'nest-deliveries/email';
 import { peerDependencies } from '../../package.json';
 import { until } from '../support/until';
 import { readers, receiptTo, statuses, useMail } from './support/harness';
-import { startRawRelay } from './support/raw-relay';
+import { shortenReplyTimeout, startRawRelay } from './support/raw-relay';
 import { startRelay } from '../support/servers/relay';
 
 let mockNodemailer: string;
@@ -50,6 +50,7 @@ describe.each([peerDependencies.nodemailer.replace('>=', ''), '8', 'latest'])('w
   });
 
   it('a silent relay loses its connection, and a refusal of the account pauses', async () => {
+    shortenReplyTimeout(3_000);
     const relay = mail.keep(
       await startRawRelay({ RCPT: 'silence', DATA: '550 5.4.5 Daily user sending limit exceeded' }),
     );

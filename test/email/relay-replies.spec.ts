@@ -9,7 +9,7 @@ import { resolveEmailOptions } from '../../libs/email/src/email.options';
 import type { Message } from '../../libs/email/src/compose/composer';
 import { until } from '../support/until';
 import { withEnvironment } from '../support/with-environment';
-import { type RawRelay, startRawRelay, type Step, steps } from './support/raw-relay';
+import { type RawRelay, shortenReplyTimeout, startRawRelay, type Step, steps } from './support/raw-relay';
 import { reply, replyText, startRelay, type TestRelay } from '../support/servers/relay';
 
 const message: Message = {
@@ -157,12 +157,38 @@ describe('replies of the relay', () => {
     await client.send(message);
     expect([relay.received(message.to).length, relay.logins]).toEqual([2, 1]);
   });
+
+  it.each([1, 3])('uses a new connection after 421 on each of %i reused ones, and sends one copy', async (count) => {
+    const used = new Set<string>();
+    const onMailFrom: SMTPServerOptions['onMailFrom'] = (_from, { id }, done) => {
+      done(used.has(id) ? reply('421 4.7.0 Too many messages in this session') : null);
+      used.add(id);
+    };
+    const relay = await real({}, { onMailFrom });
+    const client = clientOf(relay.port);
+    await Promise.all(Array.from({ length: count }, () => client.send(message)));
+    expect((await client.send(message)).outcome).toEqual(succeeded());
+    expect(relay.received(message.to)).toHaveLength(count + 1);
+  });
+
+  it.each(['MAIL', 'RCPT', 'DATA', 'dot'] as const)(
+    'keeps a lasting 421 at %s of a reused connection',
+    async (step) => {
+      const relay = await raw();
+      const client = clientOf(relay.port);
+      await client.send(message);
+      relay.behaviours.set(step, 421);
+      expect((await client.send(message)).outcome).toEqual(retry(421));
+      expect(relay.messages).toHaveLength(step === 'dot' ? 2 : 1);
+    },
+  );
 });
 
 describe('errors without a reply', () => {
   const speaking = steps.filter((step) => step !== 'STARTTLS');
 
-  it('silence at any step after the greeting times out, and the connection is closed', async () => {
+  it('silence at any step after the greeting times out after ten minutes, and the connection is closed', async () => {
+    closing.push(shortenReplyTimeout(600));
     const relays = await Promise.all(speaking.slice(1).map((step) => raw({ [step]: 'silence' })));
     const results = await Promise.all(
       relays.map(({ port }) => clientOf(port, { login: true, timeout: 100 }).send(message)),
@@ -178,7 +204,8 @@ describe('errors without a reply', () => {
         speaking.map(async (step): Promise<[Step, unknown, number]> => {
           const relay = await raw({ [step]: behaviour });
           const { outcome } = await clientOf(relay.port, { login: true }).send(message);
-          expect(relay.opened).toBe(1);
+          // nodemailer connects again if the relay has closed the connection before its greeting.
+          if (step !== 'greeting') expect(relay.opened).toBe(1);
           return [step, outcome, relay.messages.length];
         }),
       );
@@ -196,6 +223,10 @@ describe('errors without a reply', () => {
     relay.behaviours.delete('dot');
     expect((await client.send(message)).outcome).toEqual({ type: 'succeeded' });
     expect(relay.messages).toHaveLength(3);
+    // The same holds for a connection that is reused.
+    relay.behaviours.set('dot', 'close');
+    expect((await client.send(message)).outcome).toEqual(retry('ECONNECTION'));
+    expect(relay.messages).toHaveLength(4);
   });
 
   it('a refused connection has the error code of the platform', async () => {

@@ -4,6 +4,7 @@ import { EmailHandlersChannel } from '../../libs/email/src/channel/email-handler
 import { EmailRates } from '../../libs/email/src/channel/email-rates';
 import { SendErrorHook } from '../../libs/email/src/channel/send-error-hook';
 import { SendSlots } from '../../libs/email/src/channel/send-slots';
+import { SharedSlots } from '../../libs/email/src/channel/shared-slots';
 import { UsedKeys } from '../../libs/email/src/channel/used-keys';
 import { EarlyFailures } from '../../libs/email/src/breaker/early-failures';
 import { resultOf } from '../../libs/email/src/answers/results';
@@ -17,14 +18,30 @@ const mebibyte = 1_024 * 1_024;
 const unused = undefined as never;
 
 it('holds back only emails with attachments while 8 MiB are being sent', async () => {
-  const slots = new SendSlots(20);
+  const slots = new SendSlots(new SharedSlots(20));
   const results = [8 * mebibyte - 1, 1, 1, 0].map((bytes) => slots.acquire({ queue: 'a', dueAt: 0 }, bytes, 10));
   jest.advanceTimersByTime(10);
   expect(await Promise.all(results)).toEqual(['at once', 'at once', undefined, 'at once']);
 });
 
+it('gives a free slot to the channel that has the fewest, and keeps the last one for a channel without any', async () => {
+  const shared = new SharedSlots(5, 2);
+  const [news, links] = [new SendSlots(shared), new SendSlots(shared)];
+  const request = (slots: SendSlots) => [1, 2, 3, 4, 5, 6].map(() => slots.acquire({ queue: 'a', dueAt: 0 }, 0, 10));
+  const requests = request(news);
+  expect(news.inUse).toBe(4);
+  requests.push(...request(links));
+  expect([news.inUse, links.inUse]).toEqual([4, 1]);
+  news.release(0);
+  expect([news.inUse, links.inUse]).toEqual([3, 2]);
+  links.release(0);
+  expect([news.inUse, links.inUse]).toEqual([3, 2]);
+  jest.advanceTimersByTime(10);
+  await Promise.all(requests);
+});
+
 it('spaces out emails of 1 MiB or more by their size and the slowest recent send, for up to a minute', () => {
-  const slots = new SendSlots(4);
+  const slots = new SendSlots(new SharedSlots(4));
   slots.recordDuration(40_000);
   slots.recordDuration(0);
   const delays = [0.999_999, 1, 4, 16, 8, 8].map((size) => slots.nextPostponeDelayMs(size * mebibyte));
@@ -41,7 +58,7 @@ it.each([
   };
   const breakers = { forTransport: () => breaker };
   const lateAnswers = { knownOutcome: () => undefined };
-  const limits = { connections: 1, perSecond: undefined };
+  const limits = { connections: 1, perSecond: undefined, relay: undefined };
   const rates = new EmailRates({ schema: 'deliveries' } as never, unused, limits, () => true);
   const dispatcher = new Dispatcher(
     breakers as never,
@@ -51,6 +68,7 @@ it.each([
     new RecipientTracker(unused, {}),
     new UsedKeys(unused),
     new SendErrorHook({ onSendError: undefined }),
+    () => ['email'],
   );
   const send = jest.fn(() => new Promise((resolve) => setTimeout(resolve, 1_000, { outcome: { type: 'succeeded' } })));
   const endsAt = Date.now() + 1_000 + remainingMs;

@@ -7,7 +7,7 @@ import {
   type OnModuleInit,
   type Provider,
 } from '@nestjs/common';
-import { DeliveriesLifecycleModule, emailHandlersChannel, rateLimitRights } from '../../queue/src';
+import { DeliveriesLifecycleModule, emailHandlersChannel, QueueSeam, rateLimitRights } from '../../queue/src';
 import { Dispatcher } from './channel/dispatcher';
 import { EmailChannel } from './channel/email-channel';
 import { EmailRates } from './channel/email-rates';
@@ -39,7 +39,7 @@ import { TransportBreakers } from './breaker/transport-breakers';
 import { EmailHandlersSetup } from './email-handlers-setup';
 import { Transports } from './transports/transports';
 import { type Queue, queueProviders } from './queue-providers';
-import { optionsToken, pausedChannelsToken, queueToken } from './tokens';
+import { emailChannelsToken, optionsToken, pausedChannelsToken, queueToken } from './tokens';
 
 /** Options for `EmailModule.forRootAsync`: a factory and its dependencies. */
 export interface EmailAsyncOptions extends Pick<ModuleMetadata, 'imports'>, Pick<FactoryProvider, 'inject'> {
@@ -170,6 +170,14 @@ const providers: Provider[] = [
     provide: pausedChannelsToken,
     inject: [optionsToken],
     useFactory: ({ channels }: ResolvedEmailOptions) => [...channels],
+  },
+  {
+    provide: emailChannelsToken,
+    inject: [QueueSeam, optionsToken],
+    useFactory: (seam: QueueSeam, { channels }: ResolvedEmailOptions) => {
+      const names = [emailHandlersChannel, ...channels];
+      return () => seam.channelNames(({ name, instance }) => names.includes(name) || instance instanceof EmailChannel);
+    },
   },
   {
     provide: EmailRates,

@@ -190,9 +190,12 @@ const moduleOptions = {
     'must be a host name, or an address in brackets',
     "Write ehloName: 'mail.example.com'",
   ),
-  /** Maximum number of emails that a channel hands to one transport at once in each process, 1 to 1,000. */
+  /**
+   * Maximum number of emails that a process hands to one transport at once, 1 to 1,000. The channels share them, and
+   * the last free one is kept for a channel that has none.
+   */
   connections: byDefault(20, count(1, 1_000)),
-  /** How long to wait for the connection and the greeting of the relay. Each later reply may take six times as long. */
+  /** How long to wait for the connection and the greeting of the relay. Each later reply may take ten minutes. */
   timeout: byDefault('10s', duration(100, '10m')),
   /**
    * How long an email stays in flight after `sendTimeout` while its transport still holds it. Then it fails with

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { createServer, type AddressInfo, Socket } from 'node:net';
 import { replyText } from '../../support/servers/relay';
 
 /** The steps of an SMTP session in order; `dot` is the end of the message. */
@@ -116,4 +116,14 @@ export async function startRawRelay(behaviours: Partial<Record<Step, Behaviour>>
       await once(server, 'close');
     },
   };
+}
+
+/** Makes nodemailer wait `ms` for a reply instead of ten minutes. Returns the function that undoes that. */
+export function shortenReplyTimeout(ms: number): () => void {
+  // oxlint-disable-next-line typescript/unbound-method
+  const { setTimeout } = Socket.prototype;
+  const spy = jest.spyOn(Socket.prototype, 'setTimeout').mockImplementation(function (this: Socket, given, callback) {
+    return setTimeout.call(this, given === 600_000 ? ms : given, callback);
+  });
+  return () => spy.mockRestore();
 }

@@ -6,13 +6,15 @@ import type { PreparedEmail, TransportResult } from '../transport';
 import { TransportBreakers } from '../breaker/transport-breakers';
 import { skipIfExpired } from './expiry';
 import { RecipientTracker } from '../recipients/recipient-tracker';
-import { type DispatchLimits, EmailRates } from './email-rates';
+import type { ResolvedEmailOptions } from '../email.options';
+import { EmailRates } from './email-rates';
 import { LateAnswers } from './late-answers';
 import { acceptedWith } from '../answers/receipts';
 import { SendErrorHook } from './send-error-hook';
 import { SendSlots } from './send-slots';
+import { SharedSlots } from './shared-slots';
 import { UsedKeys } from './used-keys';
-import { optionsToken } from '../tokens';
+import { emailChannelsToken, optionsToken } from '../tokens';
 
 /** The callbacks that hand one email to its transport and complete its attempt. */
 interface SendCallbacks {
@@ -27,17 +29,18 @@ interface SendCallbacks {
  */
 @Injectable()
 export class Dispatcher {
-  /** Each channel has separate slots for each transport, so that slow announcements can't delay a recovery link. */
+  private readonly slotsByTransport = new Map<string, SharedSlots>();
   private readonly slotsByChannelAndTransport = new Map<string, SendSlots>();
 
   constructor(
     private readonly breakers: TransportBreakers,
     private readonly lateAnswers: LateAnswers,
     private readonly rates: EmailRates,
-    @Inject(optionsToken) private readonly limits: DispatchLimits,
+    @Inject(optionsToken) private readonly options: Pick<ResolvedEmailOptions, 'connections' | 'relay'>,
     private readonly recipients: RecipientTracker,
     private readonly usedKeys: UsedKeys,
     private readonly errorHook: SendErrorHook,
+    @Inject(emailChannelsToken) private readonly emailChannels: () => readonly string[],
   ) {}
 
   /**
@@ -153,7 +156,9 @@ export class Dispatcher {
           .then((lateResult) => breaker.handleLateResult(emailAttempt, lateResult))
           .then(finish, () => retry('timeout'));
         const tracked = this.lateAnswers.trackOverdue({ delivery, attempt, breaker, answer });
-        void slots.releaseOverdue(attachmentBytes, tracked.answerOrTimeout, answer);
+        // The pool for `url` always answers, and the email has its connection until then.
+        const isInPool = transport === 'module' && this.options.relay !== undefined;
+        void slots.releaseOverdue(attachmentBytes, isInPool ? answer : tracked.answerOrTimeout, answer);
         overdueOutcome = tracked.outcome;
         // Returning now ends the trial, if this email is one.
         return { outcome: retry('timeout') };
@@ -169,7 +174,10 @@ export class Dispatcher {
     const key = `${channel} ${transport}`;
     let slots = this.slotsByChannelAndTransport.get(key);
     if (!slots) {
-      slots = new SendSlots(this.limits.connections);
+      const shared =
+        this.slotsByTransport.get(transport) ?? new SharedSlots(this.options.connections, this.emailChannels().length);
+      this.slotsByTransport.set(transport, shared);
+      slots = new SendSlots(shared);
       this.slotsByChannelAndTransport.set(key, slots);
     }
     return slots;

@@ -59,12 +59,6 @@ const markPacedSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_paces (id, next_at) VALUES (${paceKeySql.pacedChannel('$1::text')}, now())
 ON CONFLICT (id) DO UPDATE SET next_at = excluded.next_at`;
 
-/** The options of `EmailModule` that limit concurrency and rate. */
-export interface DispatchLimits {
-  readonly connections: number;
-  readonly perSecond: number | undefined;
-}
-
 /** The emails of this process that wait for one rate limit. */
 interface RateQueue {
   /** The key of the limit. */
@@ -88,7 +82,7 @@ export class EmailRates {
   constructor(
     private readonly seam: QueueSeam,
     private readonly obstacles: Obstacles,
-    private readonly limits: DispatchLimits,
+    private readonly limits: { readonly perSecond: number | undefined },
     private readonly hasSingleTransport: () => boolean,
   ) {
     this.pacer = new Pacer(seam);

@@ -6,7 +6,6 @@ import { type Attempt, type Delivery, failed, type Outcome, postponed, retry } f
 import { DeliveriesLogger } from '../../../options/src';
 import { prolong, QueueSeam } from '../../../queue/src';
 import { BoundedMap, withTimeout } from '../../../utils/src';
-import { replyTimeoutFactor } from '../smtp/relay-pool';
 import { noAnswerCode, type TransportBreaker } from '../breaker/transport-breaker';
 import { receiptOf } from '../answers/receipts';
 import type { Queue } from '../queue-providers';
@@ -14,6 +13,8 @@ import { optionsToken, queueToken } from '../tokens';
 
 /** How many outcomes of overdue emails a process remembers. */
 const maxRememberedOutcomes = 10_000;
+/** An overdue email is reported to operators after this many times the option `timeout`. */
+const usualWaitFactor = 6;
 
 /** An email whose attempt was aborted while its transport had it. */
 interface OverdueEmail {
@@ -72,7 +73,7 @@ export class LateAnswers {
     this.outcomesByDeliveryId.set(delivery.id, outcomeWhileWaiting);
     void answer.then((outcome) => outcome.type === 'succeeded' && this.outcomesByDeliveryId.set(delivery.id, outcome));
 
-    const usualWaitMs = Math.min(replyTimeoutFactor * timeout, answerTimeout);
+    const usualWaitMs = Math.min(usualWaitFactor * timeout, answerTimeout);
     let outcome = await withTimeout(usualWaitMs, answer, { ref: false });
     if (!outcome && usualWaitMs < answerTimeout) {
       const remainingWait = withTimeout(answerTimeout - usualWaitMs, answer, { ref: false });

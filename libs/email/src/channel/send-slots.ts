@@ -1,6 +1,7 @@
 import type { PlaceInQueue } from '../../../queue/src';
 import { minuteMs } from '../../../utils/src';
 import { RoundRobinWaiters } from './round-robin-waiters';
+import type { SharedSlots } from './shared-slots';
 
 /**
  * Further emails with attachments wait while this many bytes are being sent. Sharing CPU and bandwidth could make all
@@ -29,8 +30,6 @@ export class SendSlots {
   private slotsInUse = 0;
   /** How many slots are taken by emails that have outlasted the time limit of their attempt. */
   private overdueCount = 0;
-  /** The answers that didn't arrive within `answerTimeout`. The transport may still have those emails. */
-  private readonly missingAnswers = new Set<Promise<unknown>>();
   /** The total size of the attachments that are being sent. */
   private bytesInFlight = 0;
   /** When the last postponed large email is due again, by `performance.now()`. */
@@ -38,11 +37,18 @@ export class SendSlots {
   /** The emails that wait for a free slot. */
   private readonly waiters = new RoundRobinWaiters<SlotWaiter>();
 
-  constructor(private readonly capacity: number) {}
+  constructor(private readonly shared: SharedSlots) {
+    shared.members.push(this);
+  }
 
-  /** Whether overdue emails occupy every usable slot, so that waiting for one is pointless. */
+  /** How many slots the channel occupies. */
+  get inUse(): number {
+    return this.slotsInUse;
+  }
+
+  /** Whether overdue emails occupy every slot that the channel may use, so that waiting for one is pointless. */
   get isStalled(): boolean {
-    return this.overdueCount >= this.usableSlots;
+    return !this.shared.hasRoomFor(this, (member) => member.overdueCount);
   }
 
   /**
@@ -74,7 +80,7 @@ export class SendSlots {
   nextPostponeDelayMs(bytes: number): number | undefined {
     if (bytes < largeEmailBytes) return undefined;
     const now = performance.now();
-    const shareOfCapacity = Math.min(1, Math.max(bytes / maxBytesInFlight, 1 / this.capacity));
+    const shareOfCapacity = Math.min(1, Math.max(bytes / maxBytesInFlight, 1 / this.shared.capacity));
     const spacingMs = (shareOfCapacity * this.slowestSendMs) / 2;
     const nextFreeAt = Math.max(this.lastPostponedDueAt, now) + spacingMs;
     this.lastPostponedDueAt = Math.min(nextFreeAt, now + maxPostponeMs);
@@ -93,33 +99,33 @@ export class SendSlots {
    *   emails, and doesn't queue them
    */
   release(bytes: number, hasSucceeded = false): void {
-    if (hasSucceeded) this.missingAnswers.clear();
+    if (hasSucceeded) this.shared.missingAnswers.clear();
     this.slotsInUse -= 1;
     this.bytesInFlight -= bytes;
-    const takeNextWaiter = (): SlotWaiter | undefined =>
-      this.waiters.takeNext((waiter) => this.tryAcquire(waiter.bytes));
-    for (let waiter = takeNextWaiter(); waiter; waiter = takeNextWaiter()) waiter.admit();
+    this.shared.admitWaiters();
+  }
+
+  /** Takes a slot for the next waiting email that fits, and returns whether there was one. */
+  admitNext(): boolean {
+    const waiter = this.waiters.takeNext(({ bytes }) => this.tryAcquire(bytes));
+    waiter?.admit();
+    return waiter !== undefined;
   }
 
   /** Frees the slot of an overdue email when `wait` ends. Without an answer by then, the slot stays out of use. */
   async releaseOverdue(bytes: number, answerOrTimeout: Promise<unknown>, answer: Promise<unknown>): Promise<void> {
     this.overdueCount += 1;
     const answerInTime = await answerOrTimeout;
-    if (!answerInTime) this.missingAnswers.add(answer);
+    if (!answerInTime) this.shared.missingAnswers.add(answer);
     this.overdueCount -= 1;
     this.release(bytes);
     await answer;
-    this.missingAnswers.delete(answer);
-  }
-
-  /** The capacity minus the unanswered emails. One slot always remains, to find out if the transport works again. */
-  private get usableSlots(): number {
-    return Math.max(1, this.capacity - this.missingAnswers.size);
+    this.shared.missingAnswers.delete(answer);
   }
 
   /** Takes a slot if one is free and the limit on attachments allows it. */
   private tryAcquire(bytes: number): boolean {
-    if (this.slotsInUse >= this.usableSlots) return false;
+    if (!this.shared.hasRoomFor(this, (member) => member.inUse)) return false;
     if (bytes > 0 && this.bytesInFlight >= maxBytesInFlight) return false;
     this.slotsInUse += 1;
     this.bytesInFlight += bytes;

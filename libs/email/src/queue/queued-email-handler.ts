@@ -14,6 +14,7 @@ import { keepPlaceOf, placeInQueue, queuedEmailHandler } from '../../../queue/sr
 import { SealBrokenError } from '../../../utils/src';
 import { asQueuedEmail, LazyEmail } from '../channel/email-sender';
 import { SendSlots } from '../channel/send-slots';
+import { SharedSlots } from '../channel/shared-slots';
 import type { MailerOptions } from '../transport';
 import type { EmailStore } from './email-store';
 import { queuedEmailEvent, type QueuedEmailPayload, recipientOf } from './queued-email';
@@ -40,7 +41,7 @@ type Send = (mail: MailerOptions) => Promise<Outcome>;
 class QueuedEmails {
   private readonly logger = new DeliveriesLogger('Email');
   /** A large email waits here before it is read, because it takes several times its size in memory until it is sent. */
-  private readonly largeEmailSlots = new SendSlots(maxLoadedLargeEmails);
+  private readonly largeEmailSlots = new SendSlots(new SharedSlots(maxLoadedLargeEmails));
 
   constructor(private readonly store: EmailStore) {}
 

@@ -1,5 +1,6 @@
-// `url` is nodemailer's pool, with `maxRequeues: 0`. The pool would otherwise send a message again if its connection
-// breaks. It doesn't get the attempt's signal, because aborting a relay that confirms slowly causes a second copy.
+// `url` is nodemailer's pool. It doesn't get the attempt's signal, because aborting a relay that confirms slowly causes
+// a second copy.
+import { minuteMs } from '../../../utils/src';
 import { EmailOptionsError } from '../errors';
 import { signedHeaders } from './dkim';
 import { loadNodemailer } from './load-nodemailer';
@@ -11,11 +12,16 @@ const minConnectTimeoutMs = 5_000;
 /** How long an idle connection stays open. Some relays close it after 10 s, which could cost an email an attempt. */
 const idleTimeoutMs = 5_000;
 /**
- * A reply may take this many times the option `timeout`. Giving up earlier on the reply to a whole message would cause
- * a second copy.
+ * How long a reply may take, which is what RFC 5321 (section 4.5.3.2.6) gives a relay to confirm a message. Giving up
+ * earlier would cause a second copy.
  */
-export const replyTimeoutFactor = 6;
-/** The first version of nodemailer whose pool obeys `maxRequeues: 0`. Older ones send a second copy by themselves. */
+const replyTimeoutMs = 10 * minuteMs;
+/**
+ * How often the pool hands an email to another connection. It does so only before it has sent any of the message, as
+ * after a 421 on a reused connection, whose reply nodemailer 10 and 11 would otherwise replace with `ECONNECTION`.
+ */
+const maxRequeues = 5;
+/** The first version of nodemailer whose pool obeys `maxRequeues`. Older ones try without end. */
 const oldestNodemailer = '6.4.6';
 
 /** The options of `EmailModule` that the pool uses. Durations are in ms. */
@@ -27,7 +33,6 @@ interface RelaySettings {
   readonly dkim: object | undefined;
   readonly timeout: number;
   readonly connections: number;
-  readonly channels: readonly string[];
 }
 
 /** The members of nodemailer's transporter that the module uses. */
@@ -45,13 +50,12 @@ export interface RelayPool {
  * @throws EmailOptionsError if nodemailer is missing or too old
  */
 export function createRelayPool({ host, port, secure, auth }: RelayAddress, settings: RelaySettings): RelayPool {
-  const { ehloName, requireTls, ca, oauth2, dkim, timeout, connections, channels } = settings;
+  const { ehloName, requireTls, ca, oauth2, dkim, timeout, connections } = settings;
   const pool = loadNodemailer().createTransport({
     pool: true,
-    // Only the queue retries. The relay may already have a message whose connection breaks.
-    maxRequeues: 0,
-    // Each channel has its own `connections`, including that of the email handlers.
-    maxConnections: connections * (channels.length + 1),
+    maxRequeues,
+    // The dispatcher has as many slots, so no email waits in the pool.
+    maxConnections: connections,
     idleTimeout: idleTimeoutMs,
     host,
     port,
@@ -67,7 +71,7 @@ export function createRelayPool({ host, port, secure, auth }: RelayAddress, sett
     connectionTimeout: Math.max(minConnectTimeoutMs, timeout),
     greetingTimeout: Math.max(minConnectTimeoutMs, timeout),
     dnsTimeout: minConnectTimeoutMs,
-    socketTimeout: replyTimeoutFactor * timeout,
+    socketTimeout: replyTimeoutMs,
     // A closed connection must not go on to write the rest of a message that will be retried.
     socketCloseTimeout: 0,
     ...(dkim && { dkim: { ...dkim, headerFieldNames: signedHeaders } }),

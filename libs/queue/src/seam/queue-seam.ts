@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { ChannelRegistry, type OperatorHooks } from '../channels/registry/channel-registry';
+import { type Channel, ChannelRegistry, type OperatorHooks } from '../channels/registry/channel-registry';
 import type { ChannelHandler, DeliveryChannelOptions } from '../channels/registry/channel.decorator';
 import {
   type CallerTransaction,
@@ -186,6 +186,11 @@ export class QueueSeam {
   /** Refuses to start or to drain without these rights, if this process sends a channel that needs them. */
   requireRights(rights: ChannelRights): void {
     this.queue.channelRights.push(rights);
+  }
+
+  /** Returns the names of this process's channels that match. */
+  channelNames(matches: (channel: Channel) => boolean): string[] {
+    return this.registry.all().flatMap((channel) => (matches(channel) ? channel.name : []));
   }
 
   /** Whether this process has workers for the channel. */
