@@ -242,7 +242,7 @@ export const mutants = [
     rule: 'Deliveries of a rolled-back savepoint are not inserted',
     file: 'libs/queue/src/recording/record/delivery-inserter.ts',
     test: 'test/queue/recording/record.spec.ts',
-    changes: [['surviving.has(eventId)', "surviving.size >= 0 && eventId !== ''"]],
+    changes: [['!rolledBack.has(eventId)', "rolledBack.size >= 0 && eventId !== ''"]],
   },
   {
     rule: 'A statement runs in its own transaction or not at all',

@@ -2,8 +2,8 @@
 -- commits.
 --
 -- A delivery that moves to the incoming channel loses its dedupe key until it is prepared. Keys are unique only within
--- a channel, so a repeat would otherwise fail its commit. libs/queue/src/upkeep/incoming/README.md explains the whole
--- path.
+-- a channel, so a repeat would otherwise fail its commit. A delivery with a dedupe key therefore only moves if it has
+-- an ordering key, and needs its place. libs/queue/src/upkeep/incoming/README.md explains the whole path.
 CREATE OR REPLACE FUNCTION @schema@.fan_out()
 RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER
@@ -46,7 +46,7 @@ BEGIN
       UPDATE @schema@.deliveries d
          SET channel = handler.incoming, dedupe_key = NULL, dedupe_digest = NULL, lane = handler.name, tenant = handler.name, ordering_key = handler.name,
              ordinal = @schema@.next_incoming_ordinal(), due_at = d.created_at, waiting_since = d.created_at, ready_at = greatest(d.created_at, committed_at)
-       WHERE d.id = delivery AND d.created_at >= now();
+       WHERE d.id = delivery AND d.created_at >= now() AND (d.dedupe_key IS NULL OR d.ordering_key IS NOT NULL);
       IF FOUND THEN
         -- Only the primary key has this order.
         DELETE FROM @schema@.delivery_subjects WHERE ctid = ANY (ARRAY (

@@ -7,6 +7,7 @@
 --   it. The conditions are written so that no index matches.
 -- - A delivery that waits is locked FOR KEY SHARE. Claims pass it over until the repeat has committed, and repeats
 --   don't wait for each other. A running delivery isn't locked, because its outcome would have to wait.
+-- - A draft with skips_lock locks nothing. Its transaction has no change that the delivery's run would have to see.
 -- - Each key is settled before the next, in the order in which keys are inserted, so that two calls can't deadlock.
 -- - A delivery that loses its key has the id of the newer one in dedupe_digest.
 CREATE OR REPLACE FUNCTION @schema@.lock_or_free_keys(drafts json)
@@ -24,7 +25,9 @@ BEGIN
     RAISE insufficient_privilege USING MESSAGE = 'Only a role that may record dedupe keys can lock or free one.';
   END IF;
   FOR draft IN
-    SELECT n.* FROM ROWS FROM (json_to_recordset(drafts) AS (id uuid, channel text, dedupe_key text)) WITH ORDINALITY AS n
+    SELECT n.*
+      FROM ROWS FROM (json_to_recordset(drafts) AS (id uuid, channel text, dedupe_key text, skips_lock boolean))
+           WITH ORDINALITY AS n
      WHERE n.channel IN ('handlers', 'email.handlers') ORDER BY n.channel, n.dedupe_key, n.ordinality
   LOOP
     -- Reads the key again if another transaction has changed its delivery in the meantime.
@@ -41,7 +44,7 @@ BEGIN
         EXIT WHEN FOUND;
         CONTINUE;
       END IF;
-      IF NOT holder.is_running THEN
+      IF NOT holder.is_running AND draft.skips_lock IS NOT TRUE THEN
         PERFORM FROM @schema@.deliveries d WHERE d.id = holder.id AND (d.status || '' = 'pending' OR d.status || '' = 'failed' AND d.ordering_key IS NOT NULL) FOR KEY SHARE;
         CONTINUE WHEN NOT FOUND;
       END IF;

@@ -149,6 +149,56 @@ describe('in the testing kit', () => {
     },
   );
 
+  describe('while a repeat that commits by itself is being stored', () => {
+    beforeAll(() =>
+      database.query(`CREATE FUNCTION wait_for_test() RETURNS trigger LANGUAGE plpgsql
+                        AS 'BEGIN PERFORM pg_advisory_xact_lock_shared(12); RETURN NEW; END';
+                      CREATE TRIGGER wait_for_test BEFORE INSERT ON deliveries.events
+                        FOR EACH ROW EXECUTE FUNCTION wait_for_test()`),
+    );
+    afterAll(() => database.query('DROP FUNCTION wait_for_test CASCADE'));
+
+    /** Returns what has run while the repeat waited to insert its event. */
+    async function runsDuring(repeat: () => Promise<unknown>): Promise<number[]> {
+      await database.query('SELECT pg_advisory_lock(12)');
+      const repeated = repeat();
+      try {
+        await untilBlocked(1);
+        await tester().drain();
+        return [...runs];
+      } finally {
+        await database.query('SELECT pg_advisory_unlock(12)');
+        await repeated;
+      }
+    }
+
+    it.each(['snapshot', 'orderingKey', 'batchSize', 'transactional'])('starts a delivery of %s', async (name) => {
+      await emit(1, 'a', eventOf(name));
+      expect(await runsDuring(() => emit(2, 'a', eventOf(name)))).toEqual([1]);
+      expect(await drain()).toEqual([1]);
+    });
+
+    it('starts a delivery if the repeat comes from recorder.outside, in a list', async () => {
+      const { recorder } = app();
+      await emit(1);
+      const repeats = [2, 3].map((n) => wanted({ key: 'a', n }));
+      const repeat = () => recorder.transaction(() => recorder.outside(() => recorder.emit(repeats)));
+      expect(await runsDuring(repeat)).toEqual([1]);
+    });
+
+    it("waits under standaloneCalls: 'transaction', which may join a transaction with changes", async () => {
+      const transaction = (work: any) => app().dataSource.transaction(work);
+      const api = await fixture.start([noting('snapshot')], {
+        workers: 0,
+        transaction,
+        standaloneCalls: 'transaction',
+      });
+      await emit(1);
+      expect(await runsDuring(() => api.recorder.emit(wanted({ key: 'a', n: 2 })))).toEqual([]);
+      expect(await drain()).toEqual([1]);
+    });
+  });
+
   it('lets repeats pass each other and other keys run, and starts after the last repeat', async () => {
     await emit(1);
     const committed = await recordUncommitted(app(), { key: 'a', n: 2 });

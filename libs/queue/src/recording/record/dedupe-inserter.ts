@@ -87,7 +87,9 @@ export class DedupeInserter {
    */
   private async resolveUntilEnded(tx: CallerTransaction, refused: NewDelivery[]): Promise<NewDelivery[]> {
     // The insert gives a key to the lowest id.
-    const drafts = keyedDraftsJson(refused.toSorted((a, b) => a.id.localeCompare(b.id, 'en')));
+    const sorted = refused.toSorted((a, b) => a.id.localeCompare(b.id, 'en'));
+    // The lock makes a run see the changes of a repeat's transaction. Overlapping locks would keep it from starting.
+    const drafts = keyedDraftsJson(sorted, { skipsLock: tx.hasOnlyRecords });
     const held = await tx.query<HeldKey>(this.lockOrFreeKeys, [tx.token, drafts]);
     const holderIds = new Map(held.map((row) => [row.draft_id, row.holder_id]));
     for (const { id, recorded } of refused) {

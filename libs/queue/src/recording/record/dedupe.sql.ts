@@ -1,5 +1,4 @@
 // The statements for deliveries with a dedupe key.
-import { isHandlerChannelSql } from '../../core/delivery/handler-rows';
 import { GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
 import { anyId, dedupedColumns, deliveriesToJson, type DeliveryRow, recordsetSql, type SqlText } from './columns';
 
@@ -13,18 +12,10 @@ export const insertDeduped = (schema: string): GuardedStatement =>
     rows: 'SELECT id FROM inserted',
   });
 
-/**
- * The INSERT of {@link insertDeduped}, for the rows in a parameter. Among rows with one key, the lowest id wins.
- *
- * The trigger `fan_out` moves a subscribed handler's delivery to the incoming channel, where its dedupe key is free
- * until it is prepared. Only a delivery with an ordering key needs that, to keep its place. The trigger moves no row
- * that was created before the transaction began, so the others are dated just before that.
- */
+/** The INSERT of {@link insertDeduped}, for the rows in a parameter. Among rows with one key, the lowest id wins. */
 export const insertDedupedSql = (schema: string, parameter: string, condition: string): string => `
   INSERT INTO ${schema}.deliveries (${dedupedColumns.map(({ name }) => name).join(', ')}, created_at)
-  SELECT ${dedupedColumns.map(({ name, toSql }) => toSql(`n.${name}`)).join(', ')},
-         CASE WHEN ${isHandlerChannelSql('n.channel')} AND n.ordering_key IS NULL THEN now() - interval '1 us'
-              ELSE clock_timestamp() END
+  SELECT ${dedupedColumns.map(({ name, toSql }) => toSql(`n.${name}`)).join(', ')}, clock_timestamp()
     FROM ${recordsetSql(dedupedColumns, parameter)}
    WHERE ${condition}
    ORDER BY n.channel, n.dedupe_key, n.id::uuid

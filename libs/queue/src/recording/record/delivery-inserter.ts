@@ -1,14 +1,21 @@
+import { randomInt } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
 import { takeOrdinals } from '../../channels/order/ordinals.sql';
-import { toArrayLiteral } from '../../core/delivery/row';
 import type { GuardedStatement } from '../../database/connections/guarded-statement';
 import { Queue } from '../../database/queue';
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
 import { currentCause } from '../story/cause';
 import { storyCall } from '../story/story.sql';
 import { DedupeInserter } from './dedupe-inserter';
-import { insertOrdered, insertOrderedValues, survivingEvents } from './deferred.sql';
 import {
+  addingMark,
+  insertOrdered,
+  insertOrderedValues,
+  rolledBackEvents,
+  rolledBackEventsValues,
+} from './deferred.sql';
+import {
+  type ExtraWork,
   type InsertCall,
   insertCall,
   insertStatement,
@@ -17,7 +24,7 @@ import {
   takingOrdinals,
 } from './insert.sql';
 import { assignOrdinals, assignRelativeOrdinals } from './ordinals';
-import { isKeyed, markInserted, type NewDelivery, type PlannedEvent, withDeliveryIds } from './plan';
+import { isKeyed, markInserted, type NewDelivery, type PlannedEvent, type RecordPlan, withDeliveryIds } from './plan';
 import { RecordSize } from './record-size';
 
 /** The most deliveries whose insert also takes their ordinals. That statement compares each with all of their keys. */
@@ -34,14 +41,16 @@ export class DeliveryInserter {
   private readonly dedupe: DedupeInserter;
   private readonly takeOrdinals: GuardedStatement;
   private readonly insertOrdered: GuardedStatement;
-  private readonly survivingEvents: GuardedStatement;
+  private readonly rolledBackEvents: GuardedStatement;
+  /** The last mark that each connection has given to deferred deliveries. */
+  private readonly lastMarks = new WeakMap<object, number>();
 
   constructor({ schema }: Queue) {
     this.schema = schema;
     this.dedupe = new DedupeInserter(schema);
     this.takeOrdinals = takeOrdinals(schema);
     this.insertOrdered = insertOrdered(schema);
-    this.survivingEvents = survivingEvents(schema);
+    this.rolledBackEvents = rolledBackEvents(schema);
   }
 
   /**
@@ -64,20 +73,27 @@ export class DeliveryInserter {
     if (deliveries.some(isKeyed)) await this.lockKeys(tx, deliveries);
     if (skipIdleEvent && deliveries.every(isDuplicate)) return;
     if (deliveries.some(isDuplicate)) await this.dedupe.insertRepeats(tx, deliveries, { areListed: false });
+    if (events.length === 0) return;
     // A duplicate belongs to an earlier event.
     const listed = deliveries.filter((delivery) => !isDuplicate(delivery));
     const remaining = deliveries.filter((delivery) => !hasDedupeKey(delivery));
-    await this.insertEvents(tx, events, listed, remaining);
+    await this.run(
+      tx,
+      insertCall(withDeliveryIds(events, listed), remaining, storyCall(events, listed, currentCause())),
+    );
+    markInserted(remaining);
   }
 
-  /** Inserts events, and those of their deliveries that have no key. {@link insertDeferred} inserts the others later. */
-  async insertUnkeyed(
-    tx: CallerTransaction,
-    events: readonly PlannedEvent[],
-    deliveries: readonly NewDelivery[],
-  ): Promise<void> {
+  /** Inserts a plan's events, and its deliveries that have no key. {@link insertDeferred} inserts the others later. */
+  async insertUnkeyed(tx: CallerTransaction, plan: RecordPlan): Promise<void> {
+    const deliveries = plan.deliveries.flat();
     const unkeyed = deliveries.filter((delivery) => !isKeyed(delivery));
-    await this.insertEvents(tx, events, deliveries, unkeyed);
+    const story = storyCall(plan.events, deliveries, currentCause());
+    const mark = this.nextMark(tx.connection);
+    await this.run(tx, insertCall(withDeliveryIds(plan.events, deliveries), unkeyed, story), addingMark, String(mark));
+    markInserted(unkeyed);
+    // An invalid row of a query deletes the events again, which a mark wouldn't show.
+    if (plan.queries.length === 0) for (const delivery of deliveries) delivery.mark = mark;
   }
 
   /**
@@ -89,12 +105,11 @@ export class DeliveryInserter {
     // Several calls that are each within the limit can exceed it together.
     const size = new RecordSize();
     for (const { draft } of deferred) size.addDraft(draft);
-    const eventIds = [...new Set(deferred.map(({ eventId }) => eventId))];
-    if (!deferred.some(hasDedupeKey) && (await this.tryInsertOrdered(tx, eventIds, deferred))) return;
+    if (!deferred.some(hasDedupeKey) && (await this.tryInsertOrdered(tx, deferred))) return;
 
-    const rows = await tx.query<{ id: string }>(this.survivingEvents, [tx.token, toArrayLiteral(eventIds)]);
-    const surviving = new Set(rows.map(({ id }) => id));
-    const survivors = deferred.filter(({ eventId }) => surviving.has(eventId));
+    const rows = await tx.query<{ id: string }>(this.rolledBackEvents, rolledBackEventsValues(tx.token, deferred));
+    const rolledBack = new Set(rows.map(({ id }) => id));
+    const survivors = deferred.filter(({ eventId }) => !rolledBack.has(eventId));
     await this.lockKeys(tx, survivors);
     const remaining = survivors.filter((delivery) => !hasDedupeKey(delivery));
     if (remaining.length > 0) await this.run(tx, recordManyCall([], remaining, undefined));
@@ -115,24 +130,6 @@ export class DeliveryInserter {
     if (withDedupeKey.length > 0) await this.dedupe.insert(tx, withDedupeKey);
   }
 
-  /**
-   * Inserts events with their searchable names and cause.
-   *
-   * @param listed the deliveries that the events list as theirs
-   * @param inserted those of them that the same statement inserts
-   */
-  private async insertEvents(
-    tx: CallerTransaction,
-    events: readonly PlannedEvent[],
-    listed: readonly NewDelivery[],
-    inserted: readonly NewDelivery[],
-  ): Promise<void> {
-    if (events.length === 0) return;
-    const story = storyCall(events, listed, currentCause());
-    await this.run(tx, insertCall(withDeliveryIds(events, listed), inserted, story));
-    markInserted(inserted);
-  }
-
   /** Locks the ordering keys, and inserts the events and deliveries, with one statement. */
   private async insertWithOrdinals(
     tx: CallerTransaction,
@@ -142,7 +139,7 @@ export class DeliveryInserter {
     const keys = assignRelativeOrdinals(deliveries.filter(hasOrderingKey));
     const story = storyCall(events, deliveries, currentCause());
     const call = recordManyCall(withDeliveryIds(events, deliveries), deliveries, story);
-    await tx.answer(insertStatement(this.schema, call, takingOrdinals), [tx.token, ...insertValues(call), keys]);
+    await this.run(tx, call, takingOrdinals, keys);
     markInserted(deliveries);
   }
 
@@ -151,19 +148,22 @@ export class DeliveryInserter {
    *
    * @returns false if it wrote nothing, because one of the events was rolled back
    */
-  private async tryInsertOrdered(
-    tx: CallerTransaction,
-    eventIds: readonly string[],
-    deliveries: readonly NewDelivery[],
-  ): Promise<boolean> {
+  private async tryInsertOrdered(tx: CallerTransaction, deliveries: readonly NewDelivery[]): Promise<boolean> {
     const keys = assignRelativeOrdinals(deliveries);
-    const rows = await tx.query(this.insertOrdered, insertOrderedValues(tx.token, keys, eventIds, deliveries));
+    const rows = await tx.query(this.insertOrdered, insertOrderedValues(tx.token, keys, deliveries));
     if (rows.length === 0) return false;
     markInserted(deliveries);
     return true;
   }
 
-  private run(tx: CallerTransaction, call: InsertCall): Promise<string> {
-    return tx.answer(insertStatement(this.schema, call), [tx.token, ...insertValues(call)]);
+  /** Returns a new mark. It starts at random, because other modules may add marks in the same transaction. */
+  private nextMark(connection: object): number {
+    const mark = (this.lastMarks.get(connection) ?? randomInt(2 ** 47)) + 1;
+    this.lastMarks.set(connection, mark);
+    return mark;
+  }
+
+  private run(tx: CallerTransaction, call: InsertCall, extra?: ExtraWork, ...extraValues: string[]): Promise<string> {
+    return tx.answer(insertStatement(this.schema, call, extra), [tx.token, ...insertValues(call), ...extraValues]);
   }
 }

@@ -22,6 +22,17 @@ export const lockOrFreeKeys = (schema: string): GuardedStatement =>
     rows: 'SELECT draft_id, holder_id FROM held',
   });
 
-/** Builds the parameter of {@link lockOrFreeKeysSql}. The first row of a freed key is noted as its new delivery. */
-export const keyedDraftsJson = (rows: readonly DeliveryRow[]): string =>
-  JSON.stringify(rows.map(({ id, draft }) => ({ id, channel: draft.channel, dedupe_key: draft.dedupeKey })));
+/**
+ * Builds the parameter of {@link lockOrFreeKeysSql}. The first row of a freed key is noted as its new delivery.
+ *
+ * @param options.skipsLock lets a waiting delivery start before the transaction ends
+ */
+export function keyedDraftsJson(rows: readonly DeliveryRow[], { skipsLock = false } = {}): string {
+  const drafts = rows.map(({ id, draft }) => ({
+    id,
+    channel: draft.channel,
+    dedupe_key: draft.dedupeKey,
+    skips_lock: skipsLock,
+  }));
+  return JSON.stringify(drafts);
+}

@@ -111,10 +111,13 @@ export class EventWriter {
    */
   async recordAlone(events: readonly DeliveryEvent[], row?: EventRow): Promise<RecordedEvent[]> {
     if (events.length === 0) return [];
+    const { options } = this.queue;
     const planIn = (tx: TransactionHandle): Promise<RecordPlan> => this.plan(events, tx, row?.eventId).finish();
     const earlyPlan = await this.withoutTransaction.tryFanOut(events, planIn);
 
     return await this.enterAlone(earlyPlan, row, async (entered) => {
+      // The application's option `transaction` may join a transaction that we can't see.
+      entered.hasOnlyRecords = !(options.transaction && options.standaloneCalls === 'transaction');
       const plan = earlyPlan ?? (await planIn(entered.handle));
       if (row) return [await this.writeAndAnnounceRow(entered, plan, row)];
       const written = await this.write(entered, plan);
@@ -210,16 +213,15 @@ export class EventWriter {
 
   /** Writes any plan, with as many statements as its keys and queries need. An open batch gets the keyed deliveries. */
   async writeInSteps(tx: CallerTransaction, plan: RecordPlan, options: WriteOptions = {}): Promise<Written> {
-    const { events } = plan;
     const deliveries = plan.deliveries.flat();
     const keyed = deliveries.filter(isKeyed);
     if (keyed.length > 0 && !options.atOnce && this.batches.isOpenFor(tx)) {
       // The events come first, because a deferred delivery whose event is missing counts as rolled back.
-      await this.inserter.insertUnkeyed(tx, events, deliveries);
+      await this.inserter.insertUnkeyed(tx, plan);
       await this.batches.defer(tx, keyed);
     } else {
       if (keyed.length > 0) await this.batches.insertAheadOf(tx, keyed);
-      await this.inserter.insertAll(tx, events, deliveries, options);
+      await this.inserter.insertAll(tx, plan.events, deliveries, options);
     }
     return await this.writeQueried(tx, plan);
   }

@@ -1,7 +1,7 @@
 // Events are inserted by one of three database functions. This file builds the statement that calls one, and what the
 // same statement does to save round trips:
 //
-//   WITH <extra work> SELECT record_story(record_one($token, …), …) AS answer
+//   [WITH …] SELECT record_story(record_one($token, …), …) AS answer [FROM …]
 import { takeOrdinalsSql } from '../../channels/order/ordinals.sql';
 import {
   answerStatement,
@@ -111,8 +111,8 @@ export interface ExtraWork {
   readonly name: string;
   /** The names of its parameters, which are the statement's last. */
   readonly parameters: readonly string[];
-  /** Builds its common table expressions. */
-  readonly sql: (schema: string) => string;
+  /** Builds the whole statement around the `SELECT` that calls the insert's function. */
+  readonly sql: (schema: string, select: string) => string;
   /** SQL that replaces the arguments of the insert's function. */
   readonly argumentsSql?: string;
 }
@@ -127,7 +127,7 @@ export interface ExtraWork {
 export const takingOrdinals: ExtraWork = {
   name: 'ordinals',
   parameters: ['keys'],
-  sql: (schema) => takeOrdinalsSql(schema, '$keys', isOpen('$token')),
+  sql: (schema, select) => `WITH ${takeOrdinalsSql(schema, '$keys', isOpen('$token'))}\n${select}`,
   argumentsSql: `$events, (
     SELECT jsonb_agg(n.given || jsonb_build_object('ordinal', (n.given->>'ordinal')::bigint + (
              SELECT last_ordinal
@@ -166,8 +166,8 @@ function buildStatement(schema: string, call: InsertCall, extra?: ExtraWork | ty
   };
   // The entering statement proves that the transaction is open, so the function gets no token to check.
   if (extra && !('sql' in extra)) return enteringCall(schema, callSql('NULL'), parameters);
-  const withClause = extra ? `WITH ${extra.sql(schema)}\n` : '';
-  const sql = `${withClause}SELECT ${callSql('$token', extra?.argumentsSql)} AS answer`;
+  const select = `SELECT ${callSql('$token', extra?.argumentsSql)} AS answer`;
+  const sql = extra ? extra.sql(schema, select) : select;
   return answerStatement(
     `deliveries_${of}`,
     numberParameters(['token', ...parameters, ...(extra?.parameters ?? [])], sql),

@@ -17,6 +17,8 @@ export type PlannedEvent = Omit<NewEvent, 'deliveryIds'>;
 export interface NewDelivery extends DeliveryRow {
   /** The delivery's position within its ordering key. It is assigned just before the insert. */
   ordinal: string | null;
+  /** For a deferred delivery, the number that shows that its event was not rolled back; see `deferred.sql.ts`. */
+  mark?: number;
   readonly names: Names;
   /** The result that the caller gets. It is updated in place when the delivery is inserted. */
   readonly recorded: { -readonly [K in keyof RecordedDelivery]: RecordedDelivery[K] };

@@ -13,7 +13,7 @@ const rowParameters = ['rowEventId', 'rowContent'] as const;
 export const storingRow = (kind: RowKind): ExtraWork => ({
   name: kind.noun,
   parameters: rowParameters,
-  sql: (schema) => `stored AS (${kind.insertSql(schema)} WHERE ${isOpen('$token')})`,
+  sql: (schema, select) => `WITH stored AS (${kind.insertSql(schema)} WHERE ${isOpen('$token')})\n${select}`,
 });
 
 const keyedParametersOf = ({ dedupe }: RowKind): string[] => [
