@@ -1,6 +1,22 @@
 import type * as Swagger from '@nestjs/swagger';
 import { continueWithoutPackage } from '../../options/src';
 
+/** A schema of OpenAPI 3.0, as `npm run build:openapi` writes it. */
+export interface Schema {
+  /** The name of a model. */
+  readonly $ref?: string;
+  readonly type?: string;
+  readonly format?: string;
+  readonly description?: string;
+  readonly nullable?: boolean;
+  readonly enum?: readonly (string | null)[];
+  readonly oneOf?: readonly Schema[];
+  readonly items?: Schema;
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly additionalProperties?: Schema;
+  readonly required?: readonly string[];
+}
+
 type Decorators = Pick<
   typeof Swagger,
   | 'ApiBody'

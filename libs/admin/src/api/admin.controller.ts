@@ -31,14 +31,12 @@ import {
   type Story,
   type Unsubscribed,
 } from '../../../operations/src';
-import { listOf, type RouteRequest } from '../../../pages/src';
+import type { RouteRequest } from '../../../pages/src';
+import { handlersChannel } from '../../../queue/src';
 import { Operators, requireRightToFilter } from '../operators';
-import * as model from './api-model';
+import type { BegunReplay, ExplainedSituation, ShownDelivery } from './api-types';
 import { conditionQueries, documented, limitQuery, pageQueries } from './documented';
-import * as handlers from './handler-model';
-import { handlerModel } from './handler-table-model';
 import { readBody, readOperation, readQuery } from './read-request';
-import { extraRunModel, runNowBody, scheduleModel } from './schedule-model';
 import { EmailRecipientReader } from '../email-recipients';
 
 /** The JSON API for operators. The logic is in `DeliveryOperations`. `admin-parts.ts` adds the guards. */
@@ -52,7 +50,7 @@ export class DeliveriesAdminController {
 
   @Get('deliveries')
   @documented('Lists matching deliveries, newest first, or by id if they include more than 5,000 pending ones', {
-    returns: model.deliveryPageModel,
+    returns: 'DeliveryPageModel',
     queries: [
       ...conditionQueries,
       ...pageQueries,
@@ -69,7 +67,7 @@ export class DeliveriesAdminController {
 
   @Get('count')
   @documented('Counts matching deliveries; with `operation`, those that it would change', {
-    returns: model.countModel,
+    returns: 'CountModel',
     queries: [...conditionQueries, { name: 'operation', enum: ['retry', 'send', 'cancel'] }],
   })
   async count(@Req() request: RouteRequest): Promise<CappedCount> {
@@ -79,7 +77,7 @@ export class DeliveriesAdminController {
 
   @Get('failures')
   @documented('Groups what has failed or is being retried by error and place; messages only if you may see payloads', {
-    returns: listOf(model.failureGroupModel),
+    returns: ['FailureGroupModel'],
     queries: [{ name: 'channel' }, { name: 'lane' }, limitQuery],
   })
   async failures(@Req() request: RouteRequest): Promise<FailureGroup[]> {
@@ -89,9 +87,9 @@ export class DeliveriesAdminController {
 
   @Get('deliveries/:id')
   @documented('Shows a delivery with its attempts, event, history, and what it waits for', {
-    returns: model.deliveryDetailModel,
+    returns: 'DeliveryDetailModel',
   })
-  async show(@Req() request: RouteRequest<'id'>): Promise<model.ShownDelivery> {
+  async show(@Req() request: RouteRequest<'id'>): Promise<ShownDelivery> {
     const payloadShown = await this.operators.canSeePayload(request);
     const delivery = await this.operations.show(request.params.id);
     if (!payloadShown) return { ...withoutPayload(delivery), payloadShown };
@@ -101,7 +99,7 @@ export class DeliveriesAdminController {
 
   @Post('deliveries/:id/retry')
   @HttpCode(200)
-  @documented('Retries a failed delivery', { returns: model.retriedModel, body: model.retryBody })
+  @documented('Retries a failed delivery', { returns: 'RetriedModel', body: 'RetryBody' })
   async retry(@Req() request: RouteRequest<'id'>): Promise<RetriedDelivery> {
     const { restartAgeBehind } = requireKnownKeys(readBody(request.body), ['restartAgeBehind']);
     const actor = await this.operators.requireActor(request);
@@ -113,7 +111,7 @@ export class DeliveriesAdminController {
 
   @Post('deliveries/:id/cancel')
   @HttpCode(200)
-  @documented('Cancels a pending or failed delivery', { returns: model.cancelledModel, body: model.retryBody })
+  @documented('Cancels a pending or failed delivery', { returns: 'CancelledModel', body: 'RetryBody' })
   async cancel(@Req() request: RouteRequest<'id'>): Promise<CancelledDelivery> {
     const options = requireKnownKeys(readBody(request.body), ['restartAgeBehind']);
     return this.operations.cancel(request.params.id, { ...options, actor: await this.operators.requireActor(request) });
@@ -122,8 +120,9 @@ export class DeliveriesAdminController {
   @Post('send-now')
   @HttpCode(200)
   @documented('Sends a waiting delivery, or the next one of a receiver, and waits up to 3 seconds for the outcome', {
-    returns: model.sentNowModel,
-    body: model.sendNowBody,
+    returns: 'SentNowModel',
+    body: 'SendNowBody',
+    example: { channel: handlersChannel, lane: 'send-receipt' },
   })
   async sendNow(@Req() request: RouteRequest): Promise<SentNow> {
     return this.operations.sendNow(readBody(request.body) as never, {
@@ -133,7 +132,7 @@ export class DeliveriesAdminController {
 
   @Get('operations')
   @documented('Lists operations on many deliveries, newest first', {
-    returns: listOf(model.operationModel),
+    returns: ['OperationModel'],
     queries: [{ name: 'active', enum: ['true', 'false'] }, { name: 'deliveryId' }, limitQuery],
   })
   operationList(@Req() request: RouteRequest): Promise<Operation[]> {
@@ -143,8 +142,9 @@ export class DeliveriesAdminController {
   @Post('operations')
   @HttpCode(200)
   @documented('Begins to retry, send or cancel all matching deliveries in the background', {
-    returns: model.operationModel,
-    body: model.beginBody,
+    returns: 'OperationModel',
+    body: 'BeginBody',
+    example: { kind: 'retry', conditions: { handler: 'send-receipt', newerThan: '1h' } },
   })
   async begin(@Req() request: RouteRequest): Promise<Operation> {
     const { conditions, options } = readOperation(request.body);
@@ -163,7 +163,7 @@ export class DeliveriesAdminController {
   }
 
   @Get('operations/:id')
-  @documented('Shows the progress of an operation', { returns: model.operationModel })
+  @documented('Shows the progress of an operation', { returns: 'OperationModel' })
   operation(@Req() request: RouteRequest<'id'>): Promise<Operation> {
     return this.operations.operation(request.params.id);
   }
@@ -171,8 +171,8 @@ export class DeliveriesAdminController {
   @Post('operations/:id/stop')
   @HttpCode(200)
   @documented('Stops an operation; the rest stays as it is', {
-    returns: model.operationModel,
-    body: model.noArgumentsBody,
+    returns: 'OperationModel',
+    body: 'NoArgumentsBody',
   })
   async stop(@Req() request: RouteRequest<'id'>): Promise<Operation> {
     requireKnownKeys(readBody(request.body), []);
@@ -182,8 +182,8 @@ export class DeliveriesAdminController {
   @Post('operations/:id/restore')
   @HttpCode(200)
   @documented('Brings the deliveries of a `cancel` back', {
-    returns: model.operationModel,
-    body: model.noArgumentsBody,
+    returns: 'OperationModel',
+    body: 'NoArgumentsBody',
   })
   async restore(@Req() request: RouteRequest<'id'>): Promise<Operation> {
     requireKnownKeys(readBody(request.body), []);
@@ -192,7 +192,7 @@ export class DeliveriesAdminController {
 
   @Get('replays/preview')
   @documented('Counts the stored events that a replay would give to a handler', {
-    returns: handlers.replayPreviewModel,
+    returns: 'ReplayPreviewModel',
     queries: [
       { name: 'handler', required: true, example: 'send-receipt' },
       ...['channel', 'from', 'until', 'subject', 'eventId'].map((name) => ({ name })),
@@ -206,17 +206,18 @@ export class DeliveriesAdminController {
   @Post('replays')
   @HttpCode(200)
   @documented('Begins to give stored events to a handler', {
-    returns: handlers.begunReplayModel,
-    body: handlers.replayBody,
+    returns: 'BegunReplayModel',
+    body: 'ReplayBody',
+    example: { handler: 'send-receipt', subject: 'ord_123', again: true },
   })
-  async replay(@Req() request: RouteRequest): Promise<handlers.BegunReplay> {
+  async replay(@Req() request: RouteRequest): Promise<BegunReplay> {
     const { over, ...events } = readBody(request.body);
     return this.operations.replay(events as never, { over, actor: await this.operators.requireActor(request) });
   }
 
   @Get('replays')
   @documented('Lists replays: those that run, then the newest', {
-    returns: listOf(handlers.replayModel),
+    returns: ['ReplayModel'],
     queries: [{ name: 'handler' }, limitQuery],
   })
   replays(@Req() request: RouteRequest): Promise<Replay[]> {
@@ -224,7 +225,7 @@ export class DeliveriesAdminController {
   }
 
   @Get('replays/:id')
-  @documented('Shows the progress of a replay', { returns: handlers.replayModel })
+  @documented('Shows the progress of a replay', { returns: 'ReplayModel' })
   replayProgress(@Req() request: RouteRequest<'id'>): Promise<Replay> {
     return this.operations.replayProgress(request.params.id);
   }
@@ -232,8 +233,8 @@ export class DeliveriesAdminController {
   @Post('replays/:id/stop')
   @HttpCode(200)
   @documented('Stops a replay; events that are already queued still run', {
-    returns: handlers.replayModel,
-    body: model.noArgumentsBody,
+    returns: 'ReplayModel',
+    body: 'NoArgumentsBody',
   })
   async stopReplay(@Req() request: RouteRequest<'id'>): Promise<Replay> {
     requireKnownKeys(readBody(request.body), []);
@@ -242,7 +243,7 @@ export class DeliveriesAdminController {
 
   @Get('handlers')
   @documented('Lists all handlers with their settings, deliveries and recent runs', {
-    returns: listOf(handlerModel),
+    returns: ['HandlerModel'],
     queries: [{ name: 'event', description: 'Only those that run on this event type' }],
   })
   handlers(@Req() request: RouteRequest): Promise<HandlerView[]> {
@@ -251,7 +252,7 @@ export class DeliveriesAdminController {
 
   @Get('processes')
   @documented('Lists the processes of the last day, with what each runs and records', {
-    returns: listOf(handlers.processModel),
+    returns: ['ProcessModel'],
   })
   processes(@Req() request: RouteRequest): Promise<ProcessView[]> {
     requireKnownKeys(readQuery(request.query), []);
@@ -261,8 +262,9 @@ export class DeliveriesAdminController {
   @Post('unsubscribe')
   @HttpCode(200)
   @documented('Ends the subscriptions of a removed handler', {
-    returns: handlers.unsubscribedModel,
-    body: handlers.unsubscribeBody,
+    returns: 'UnsubscribedModel',
+    body: 'UnsubscribeBody',
+    example: { handler: 'send-receipt' },
   })
   async unsubscribe(@Req() request: RouteRequest): Promise<Unsubscribed> {
     const { handler } = requireKnownKeys(readBody(request.body), ['handler']);
@@ -270,7 +272,7 @@ export class DeliveriesAdminController {
   }
 
   @Get('schedules')
-  @documented('Lists the scheduled handlers, with their last and next tick', { returns: listOf(scheduleModel) })
+  @documented('Lists the scheduled handlers, with their last and next tick', { returns: ['ScheduleModel'] })
   schedules(@Req() request: RouteRequest): Promise<ScheduleView[]> {
     requireKnownKeys(readQuery(request.query), []);
     return this.operations.schedules();
@@ -278,15 +280,19 @@ export class DeliveriesAdminController {
 
   @Post('run-now')
   @HttpCode(200)
-  @documented('Queues an extra run of a scheduled handler', { returns: extraRunModel, body: runNowBody })
+  @documented('Queues an extra run of a scheduled handler', {
+    returns: 'ExtraRunModel',
+    body: 'RunNowBody',
+    example: { handler: 'daily-report' },
+  })
   async runNow(@Req() request: RouteRequest): Promise<ExtraRun> {
     const { handler, channel } = requireKnownKeys(readBody(request.body), ['handler', 'channel']);
     return this.operations.runNow(handler as never, { actor: await this.operators.requireActor(request), channel });
   }
 
   @Get('situation')
-  @documented('The worst problem, with all others, or that there is none', { returns: model.situationModel })
-  async situation(@Req() request: RouteRequest): Promise<model.ExplainedSituation> {
+  @documented('The worst problem, with all others, or that there is none', { returns: 'SituationModel' })
+  async situation(@Req() request: RouteRequest): Promise<ExplainedSituation> {
     requireKnownKeys(readQuery(request.query), []);
     const situation = await this.operations.situation();
     const { headline, details } = explain(situation);
@@ -299,7 +305,7 @@ export class DeliveriesAdminController {
   }
 
   @Get('channels')
-  @documented('The state of each channel', { returns: listOf(model.channelModel) })
+  @documented('The state of each channel', { returns: ['ChannelModel'] })
   channels(@Req() request: RouteRequest): Promise<ChannelState[]> {
     requireKnownKeys(readQuery(request.query), []);
     return this.operations.channelStates();
@@ -307,7 +313,7 @@ export class DeliveriesAdminController {
 
   @Get('receivers')
   @documented('Lists receivers, those that fail first', {
-    returns: listOf(model.receiverModel),
+    returns: ['ReceiverModel'],
     queries: [{ name: 'channel' }, { name: 'failing', enum: ['true', 'false'] }, limitQuery],
   })
   receivers(@Req() request: RouteRequest): Promise<ReceiverHealth[]> {
@@ -316,7 +322,7 @@ export class DeliveriesAdminController {
 
   @Get('story')
   @documented('Shows the timeline of a subject in all channels, with what led to it and what followed', {
-    returns: model.storyModel,
+    returns: 'StoryModel',
     queries: [{ name: 'text', required: true, example: 'ord_123' }, { name: 'after' }],
   })
   async story(@Req() request: RouteRequest): Promise<Story> {
@@ -331,7 +337,7 @@ export class DeliveriesAdminController {
   @documented(
     'Finds messages by id, subject, key, event type or customer, and receivers by name; recipients only if you may see payloads',
     {
-      returns: listOf(model.hitModel),
+      returns: ['HitModel'],
       queries: [{ name: 'text', required: true, example: 'ord_123' }, { name: 'customer' }, { name: 'after' }],
     },
   )
@@ -349,7 +355,7 @@ export class DeliveriesAdminController {
 
   @Get('chart')
   @documented('Counts of attempts over time, and outages of receivers', {
-    returns: model.chartModel,
+    returns: 'ChartModel',
     queries: [{ name: 'window', example: '1h', description: '10m to 7d' }, { name: 'channel' }, { name: 'lane' }],
   })
   chart(@Req() request: RouteRequest): Promise<Chart> {
@@ -357,7 +363,7 @@ export class DeliveriesAdminController {
   }
 
   @Get('pauses')
-  @documented('Lists current pauses', { returns: listOf(model.pauseModel) })
+  @documented('Lists current pauses', { returns: ['PauseModel'] })
   async pauses(@Req() request: RouteRequest): Promise<PauseView[]> {
     requireKnownKeys(readQuery(request.query), []);
     return [...(await this.operations.pauses())];
@@ -365,7 +371,11 @@ export class DeliveriesAdminController {
 
   @Post('pause')
   @HttpCode(200)
-  @documented('Pauses a channel or one of its lanes', { returns: model.pauseResultModel, body: model.pauseBody })
+  @documented('Pauses a channel or one of its lanes', {
+    returns: 'PauseResultModel',
+    body: 'PauseBody',
+    example: { channel: handlersChannel, lane: 'send-receipt', for: '1h' },
+  })
   async pause(@Req() request: RouteRequest): Promise<PauseResult> {
     const { until, for: length, ...target } = readBody(request.body);
     const actor = await this.operators.requireActor(request);
@@ -375,8 +385,9 @@ export class DeliveriesAdminController {
   @Post('resume')
   @HttpCode(200)
   @documented('Ends all pauses of a channel or lane', {
-    returns: listOf(model.pauseModel),
-    body: model.resumeBody,
+    returns: ['PauseModel'],
+    body: 'ResumeBody',
+    example: { channel: handlersChannel, lane: 'send-receipt' },
   })
   async resume(@Req() request: RouteRequest): Promise<PauseView[]> {
     const actor = await this.operators.requireActor(request);
@@ -385,7 +396,7 @@ export class DeliveriesAdminController {
 
   @Get('audit')
   @documented('The audit trail of operators and clean-up, newest first', {
-    returns: model.auditPageModel,
+    returns: 'AuditPageModel',
     queries: [
       { name: 'deliveryId' },
       { name: 'actor' },

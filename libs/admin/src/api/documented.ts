@@ -1,15 +1,7 @@
 import { applyDecorators } from '@nestjs/common';
 import { conditionNames, conditionTexts } from '../../../operations/src';
-import { errorModel, type RequestBody } from './api-model';
-import {
-  ApiBody,
-  ApiOkResponse,
-  ApiOperation,
-  ApiQuery,
-  ApiResponse,
-  type Schema,
-  toSwaggerOptions,
-} from '../../../pages/src';
+import { ApiBody, ApiOkResponse, ApiOperation, ApiQuery, ApiResponse } from '../../../pages/src';
+import { type ModelName, modelOf } from './swagger-models';
 
 /** A query parameter of a route, as the OpenAPI document describes it. */
 interface QueryDescription {
@@ -42,31 +34,36 @@ export const pageQueries: readonly QueryDescription[] = [
 
 /** The request and the response of a route. */
 interface RouteDescription {
-  readonly returns: Schema;
+  /** The name of a model, in brackets for a list. */
+  readonly returns: ModelName | [ModelName];
   /** Every POST route needs a body, or else clients leave out the content type that `EntranceGuard` requires. */
-  readonly body?: RequestBody;
+  readonly body?: ModelName;
+  /** The body that Swagger UI offers, instead of making up each optional field. Default: `{}`. */
+  readonly example?: object;
   readonly queries?: readonly QueryDescription[];
 }
 
 /** Documents a route in OpenAPI. */
-export function documented(summary: string, { returns, body, queries = [] }: RouteDescription): MethodDecorator {
+export function documented(summary: string, route: RouteDescription): MethodDecorator {
+  const { returns, body, example = {}, queries = [] } = route;
+  const errorModel = modelOf('ErrorModel');
   return applyDecorators(
     ApiOperation({ summary }),
-    ApiOkResponse(toSwaggerOptions(returns)),
-    ...(body ? [ApiBody({ ...toSwaggerOptions(body.schema), examples: { example: { value: body.example } } })] : []),
+    ApiOkResponse({ type: Array.isArray(returns) ? [modelOf(returns[0])] : modelOf(returns) }),
+    ...(body ? [ApiBody({ type: modelOf(body), examples: { example: { value: example } } })] : []),
     ...queries.map((query) =>
       ApiQuery({ required: false, type: String, ...query, enum: query.enum && [...query.enum] }),
     ),
-    ApiResponse({ status: 400, ...toSwaggerOptions(errorModel), description: 'An argument is invalid; see `path`.' }),
+    ApiResponse({ status: 400, type: errorModel, description: 'An argument is invalid; see `path`.' }),
     ApiResponse({
       status: 403,
-      description: 'The guards rejected the request, or its user is unknown.',
+      description: 'The guards or `isOperator` rejected the request, or its user is unknown.',
     }),
-    ApiResponse({ status: 404, ...toSwaggerOptions(errorModel), description: 'There is no such delivery.' }),
-    ApiResponse({ status: 409, ...toSwaggerOptions(errorModel), description: 'Not possible in this `status`.' }),
+    ApiResponse({ status: 404, type: errorModel, description: 'There is no such delivery.' }),
+    ApiResponse({ status: 409, type: errorModel, description: 'Not possible in this `status`.' }),
     ApiResponse({
       status: 503,
-      ...toSwaggerOptions(errorModel),
+      type: errorModel,
       description: 'The database does not respond in time.',
     }),
   );

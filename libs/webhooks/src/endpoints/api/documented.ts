@@ -3,7 +3,7 @@ import { applyDecorators } from '@nestjs/common';
 import type { FieldKinds } from '../../../../options/src';
 import { ApiBody, ApiHeader, ApiOperation, ApiQuery, ApiResponse } from '../../../../pages/src';
 import { fieldSchemas } from './request-fields';
-import { responseSchemas } from './response-schemas';
+import { schemas as responseSchemas } from './schemas.generated';
 
 /** The kinds of response to a request that succeeds. */
 type ResponseName = keyof typeof responseSchemas | 'csv' | 'nothing';
