@@ -25,7 +25,7 @@ export function testSubscriptions(start: StartOld): void {
       .join('');
 
   it.each([
-    ['without its code', 'own', '1245'],
+    ['without its code', 'own', '12345'],
     ['with its code', 'crm', ''],
   ])('records, sends and drains %s', async (_, handler, own) => {
     await fixture.database.query('CREATE TABLE handled (id serial, handler text, order_id text)');
