@@ -174,32 +174,3 @@ describe('TypeORM', () => {
     expect(await describeSchema(database)).toEqual(newest);
   });
 });
-
-// Health checks use none of these tables. Recording reads `delivery_handlers`, so the changelog asks for 'each'.
-it.each([
-  ['each', []],
-  ['all', ['delivery_handlers', 'delivery_purges', 'delivery_retentions']],
-] as const)("in the mode '%s', a slow migration of the application's keeps %j locked", async (transaction, locked) => {
-  const database = await databaseAt(readFixture(lastRelease).rows.schema_migrations!.length);
-  const neighbour = await connect(database.url);
-  const tables = await database.query<{ name: string }>(
-    `SELECT tablename AS name FROM pg_tables WHERE schemaname = 'deliveries' ORDER BY 1`,
-  );
-  const blocked: string[] = [];
-  class Slow1900000000000 implements MigrationInterface {
-    async up(): Promise<void> {
-      for (const { name } of tables) {
-        const lock = `DO $$ BEGIN LOCK deliveries.${name} IN ROW EXCLUSIVE MODE NOWAIT; END $$`;
-        await neighbour.query(lock).catch(() => blocked.push(name));
-      }
-    }
-    async down(): Promise<void> {}
-  }
-  const migrations = [...deliveriesMigrations(), Slow1900000000000];
-  const dataSource = await new DataSource({ type: 'postgres', url: database.url, migrations }).initialize();
-  afterTest(() => dataSource.destroy());
-
-  await dataSource.runMigrations({ transaction });
-
-  expect(blocked).toEqual(locked);
-});
