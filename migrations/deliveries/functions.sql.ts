@@ -10,6 +10,19 @@ const summaryOf = (name: FunctionName): string =>
   /^(-- .*\n)*/.exec(functionFiles[name])![0].replaceAll(/^-- /gm, '').replaceAll('\n', ' ').trim();
 
 /**
+ * Only its owner can replace a function, and an administrator owns those of an upgrade that they have run. PostgreSQL's
+ * own error would name one function at a time.
+ */
+const refuseOtherOwners = (quoted: string, names: readonly FunctionName[]): string =>
+  `SELECT string_agg(format('ALTER FUNCTION ${quoted}.%I(%s) OWNER TO %I;', proname, oidvectortypes(proargtypes), current_user), ' ' ORDER BY proname)
+  INTO transfers FROM pg_catalog.pg_proc
+ WHERE oid = ANY (existing) AND proname = ANY ('{${names.join(',')}}') AND NOT pg_has_role(proowner, 'USAGE');
+IF transfers IS NOT NULL THEN
+  RAISE insufficient_privilege USING MESSAGE =
+    'The migration replaces functions that belong to another role. Migrate as an administrator, or let one run: ' || transfers;
+END IF;`;
+
+/**
  * One statement that creates or replaces these functions.
  *
  * An existing function keeps its owner and its rights. Every role may call a new one, also where the owner revokes
@@ -23,7 +36,10 @@ export function installFunctions(quoted: string, names: readonly FunctionName[])
 DECLARE
   existing CONSTANT oid[] := ARRAY (SELECT oid FROM pg_catalog.pg_proc WHERE pronamespace = '${quoted}'::regnamespace);
   installed record;
+  transfers text;
 BEGIN
+${refuseOtherOwners(quoted, names)}
+
 ${definitions.join('\n')}
 FOR installed IN
   SELECT p.oid::regprocedure AS signature, f.summary, p.oid <> ALL (existing) AS is_new,

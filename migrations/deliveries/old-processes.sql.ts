@@ -1,7 +1,7 @@
 // Finds processes that can't run on the newest tables. They accept newer tables, so nothing else would stop them.
 
 /** The oldest release whose processes may run during and after a migration, and the version of its tables. */
-export const oldestRelease = { name: '1.9.0', schemaVersion: 65 } as const;
+export const oldestRelease = { name: '2.0.0', schemaVersion: 77 } as const;
 
 /** The setting with which a session migrates although old processes seem to run. */
 export const ignoreOldProcessesSetting = 'deliveries.ignore_old_processes';

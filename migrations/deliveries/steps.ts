@@ -68,7 +68,7 @@ import { freshStatisticsStep } from './0054-fresh-statistics';
 import { purgeLookupsStep } from './0075-purge-lookups';
 import { automaticSubscriptionsStep } from './0076-automatic-subscriptions';
 import { orderedDedupeKeysStep } from './0077-ordered-dedupe-keys';
-import { functionFilesStep } from './0078-function-files';
+import { oldProcessRowsStep } from './0078-old-process-rows';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
 import {
   workerFunctionsStep24,
@@ -158,7 +158,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   purgeLookupsStep,
   automaticSubscriptionsStep,
   orderedDedupeKeysStep,
-  functionFilesStep,
+  oldProcessRowsStep,
 ];
 
 /** The schema version that this release requires. */

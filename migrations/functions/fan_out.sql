@@ -36,7 +36,7 @@ BEGIN
       CONTINUE WHEN NOT (
         SELECT true FROM @schema@.deliveries i
          WHERE i.channel = handler.channel || '.incoming' AND i.ordering_key = handler.name AND i.status = 'pending' ORDER BY i.ordinal LIMIT 1) IS TRUE;
-      -- Processes of 1.0.0 neither report nor prepare.
+      -- Only a live process that has the handler would prepare the delivery.
       CONTINUE WHEN NOT EXISTS (
         SELECT FROM @schema@.delivery_processes p
          WHERE p.live_until > now() AND p.handlers @> jsonb_build_array(jsonb_build_object('channel', handler.channel, 'destination', handler.destination)));

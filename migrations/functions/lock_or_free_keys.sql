@@ -38,8 +38,7 @@ BEGIN
       EXIT WHEN NOT FOUND;
       IF NOT holder.keeps_key THEN
         UPDATE @schema@.deliveries d
-           SET dedupe_key = NULL, dedupe_digest = draft.id::text,
-               deadline = CASE WHEN d.status = 'succeeded' THEN d.deadline ELSE least(d.deadline, d.settled_at) END
+           SET dedupe_key = NULL, dedupe_digest = draft.id::text
          WHERE d.id = holder.id AND d.dedupe_key || '' = draft.dedupe_key AND NOT (d.status || '' = 'pending' OR d.status || '' = 'failed' AND d.ordering_key IS NOT NULL);
         EXIT WHEN FOUND;
         CONTINUE;

@@ -2,4 +2,4 @@
 CREATE OR REPLACE FUNCTION @schema@.oldest_release()
 RETURNS text
 LANGUAGE sql
-AS $$ SELECT '1.9.0' $$;
+AS $$ SELECT '2.0.0' $$;

@@ -80,7 +80,7 @@ describe('a process of the last release', () => {
     const { id } = await emit({ key: 'a', plan: 'fail' });
     await fixture.ended();
     await emit({ key: 'a' });
-    expect(await old.ask({ retry: id })).toContain('Its deadline has passed');
+    expect(await old.ask({ retry: id })).toContain('has taken its dedupeKey');
   });
 });
 

@@ -11,7 +11,7 @@ import { describeSchema } from './support/schema';
 const fixture = useApp({ empty: true });
 const { database } = fixture;
 const { connect, databaseAt } = useNeighbours();
-const startInOld = useRelease('1.8.0');
+const startInOld = useRelease('1.9.0');
 
 const migrate = (...flags: string[]) => runCommand(['migrate', ...flags], database.url);
 const version = async (): Promise<number> =>
@@ -25,7 +25,7 @@ async function startOld() {
   return old;
 }
 
-/** Leaves the report of a process of 1.8.0 as a kill does. */
+/** Leaves the report of a process of 1.9.0 as a kill does. */
 async function startAndKillOld(): Promise<void> {
   await (await startOld()).stop();
   await database.query(`UPDATE deliveries.delivery_processes SET stopped_at = NULL, live_until = now() + '3 min'`);
@@ -44,11 +44,11 @@ async function migrateWithTypeOrm(): Promise<void> {
   await dataSource.runMigrations();
 }
 
-it('no way to migrate changes anything beside a process of 1.8.0, and each says what to do', async () => {
+it('no way to migrate changes anything beside a process of 1.9.0, and each says what to do', async () => {
   const old = await startOld();
   const before = [await version(), await describeSchema(database)];
   const refusal = new RegExp(
-    String.raw`before 1\.9\.0 are running: .+ on .+ \(pid ${old.pid}, release 1\.8\.0, counts as running until ` +
+    String.raw`before 2\.0\.0 are running: .+ on .+ \(pid ${old.pid}, release 1\.9\.0, counts as running until ` +
       String.raw`[\d:]{8} UTC\)\. Stop them, and migrate again\..*--ignore-old-processes`,
   );
 
@@ -76,7 +76,7 @@ it.each([
   [
     'if its release only sorts lower as text',
     () =>
-      database.query(`UPDATE deliveries.delivery_processes SET library_version = '1.10.0-rc.1'`).then(() => migrate()),
+      database.query(`UPDATE deliveries.delivery_processes SET library_version = '10.0.0-rc.1'`).then(() => migrate()),
   ],
 ])('a killed process does not stop a migration %s', async (_, migrateAnyway) => {
   await startAndKillOld();
@@ -87,13 +87,13 @@ it.each([
   expect(await version()).toBe(currentVersion);
 });
 
-it('doctor names a process of 1.8.0 that has started after the migration, and today’s processes still start', async () => {
+it('doctor names a process of 1.9.0 that has started after the migration, and today’s processes still start', async () => {
   await migrate();
   const old = await startOld();
 
   expect(await runCommand(['doctor'], database.url)).toMatchObject({
     code: 1,
-    stdout: expect.stringContaining(`(pid ${old.pid}, release 1.8.0`),
+    stdout: expect.stringContaining(`(pid ${old.pid}, release 1.9.0`),
   });
   await fixture.start([], { migrate: true });
   await database.query(migrationScript('deliveries'));

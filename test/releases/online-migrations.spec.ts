@@ -19,7 +19,7 @@ const small = [
 const lastOfflineVersion = 13;
 
 /** The steps that convert stored rows. They may read growing tables, and must lock none. */
-const conversions = [66, 69, 74];
+const conversions = [66, 69, 74, 78];
 
 /** The modes that wait for writers or for a vacuum, weakest first. */
 const modes = {
@@ -97,7 +97,7 @@ it('no conversion since the last release follows a lock that would make recordin
   const earlierSteps = migrationSteps.slice(lastReleaseVersion, conversions.at(-1));
   const locked = earlierSteps.flatMap((step) => Object.keys(step.locks ?? {}));
 
-  expect(locked).toEqual(['delivery_retentions', 'delivery_purges']);
+  expect(locked).toEqual([]);
 });
 
 describe('the check', () => {

@@ -14,7 +14,7 @@ const staging = { ...shop, schema: 'staging', handlers: [crm] };
 async function reportedBy(...processes: object[]) {
   const database = await databaseAt(currentVersion - 1);
   for (const given of processes) {
-    const defaults = { id: crypto.randomUUID(), host: 'a', pid: 1, libraryVersion: '1.9.0', isProduction: true };
+    const defaults = { id: crypto.randomUUID(), host: 'a', pid: 1, libraryVersion: '2.0.0', isProduction: true };
     const times = { age: 0, livesFor: 180_000, recorded: {} };
     const report: any = { ...defaults, ...times, channels: ['handlers', 'email.handlers', 'webhooks'], ...given };
     report.handlers = report.handlers.map((handler: object) => ({ ...handler, subscribed: false, settings: {} }));

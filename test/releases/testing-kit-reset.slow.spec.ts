@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { DeliveriesModule, succeeded } from 'nest-deliveries';
 import {
@@ -98,23 +97,6 @@ it('works while workers poll, and leaves other tables in the same schema alone',
     await tester.reset();
   }
   expect(await database.query('SELECT id FROM orders')).toEqual([{ id: 1 }]);
-});
-
-it('works for a role that got all its rights with the last release', async () => {
-  const database = await databaseAt(65);
-  const role = `tests_${randomBytes(4).toString('hex')}`;
-  await database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'test'; GRANT USAGE ON SCHEMA deliveries TO ${role};
-    GRANT ALL ON ALL TABLES IN SCHEMA deliveries TO ${role}; GRANT ALL ON ALL SEQUENCES IN SCHEMA deliveries TO ${role}`);
-  afterTest(() => database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
-  await migrateTo(await connect(database.url));
-  const url = Object.assign(new URL(database.url), { username: role, password: 'test' }).toString();
-  const { app, tester, write } = await compile(url);
-  await app.init();
-  await write('old');
-
-  await tester.reset();
-
-  expect(await tester.drain()).toEqual([]);
 });
 
 it('knows every table of the newest version', async () => {

@@ -18,10 +18,8 @@ const startupTables = [
 /** Empties the existing tables of all libraries. If the application has started, it keeps those filled at startup. */
 export function emptyTables({ database, schema }: QueueSeam, isStarted: boolean): Promise<void> {
   return database.transaction(async (run) => {
-    // A role that got its rights with the last release lacks those on the known applications, which only pass a check.
     const existing = await run<{ name: string }>(
-      `SELECT name FROM unnest($1::text[]) name, to_regclass($2 || '.' || name) found
-        WHERE found IS NOT NULL AND (name <> 'delivery_applications' OR has_table_privilege(found, 'TRUNCATE'))`,
+      `SELECT name FROM unnest($1::text[]) name WHERE to_regclass($2 || '.' || name) IS NOT NULL`,
       [ownTables(), schema],
     );
     const tables = existing.map(({ name }) => name).filter((name) => !isStarted || !startupTables.includes(name));

@@ -189,7 +189,6 @@ describe('roles with the documented rights', () => {
     for (const call of [
       `unsubscribe_handler('crm')`,
       `note_purge('handlers', '{}')`,
-      `noted_purges('handlers', now())`,
       `was_purged('handlers', '{}', now())`,
     ]) {
       await expect(api.dataSource.query(`SELECT deliveries.${call}`)).rejects.toMatchObject({ code: '42501' });

@@ -2,13 +2,14 @@
 import type { Type } from '@nestjs/common';
 import { type DeliveriesOptions, DeliveryDrainer } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
+import { readFileSync } from 'node:fs';
 import { callOff } from '../../handlers/subscriptions/reminders';
 import { endHoldsIn, parkedIn, range } from '../../support/database/holds';
 import { useCleanup } from '../../support/fixture';
 import { startMailSink } from '../../support/mail-sink';
 import { tablesContaining } from '../../support/tables-containing';
 import { until } from '../../support/until';
-import { type FixtureName, moveTimes, readFixture, restore } from '../support/fixture';
+import { fixtureFile, type FixtureName, moveTimes, readFixture, restore } from '../support/fixture';
 import { startReceiver } from '../support/receiver';
 import { type Features, patient, startShop } from '../support/shop';
 import { verifiedWebhook } from '../support/verify';
@@ -54,16 +55,35 @@ it('shows and sends the webhooks whose message is inside their delivery', async 
   expect(arrived()).toEqual(unsent);
 });
 
-it('sends such a webhook that a process has stored after the migration', async () => {
-  const { database, fixture, drain, arrived } = await upgradeSender('embedded-webhooks', 'sale');
-  // Leaves the rows as the release has written them.
+it('sends such a webhook that a process of 1.9.0 has stored beside the tables of 2.0.0', async () => {
+  const database = await restore('embedded-webhooks');
+  onCleanup(() => database.drop());
+  const fixture = readFixture('embedded-webhooks');
+  await database.query(readFileSync(fixtureFile('2.0.0', 'sql'), 'utf8'));
+  // Leaves the rows as 1.9.0 has written them.
   await database.query('DELETE FROM deliveries.webhook_messages WHERE id <> $1', [
     fixture.rows.webhook_messages![0]!.id,
   ]);
+  const receiver = await startReceiver();
+  onCleanup(receiver.close);
+  const options = { migrate: true, workers: 0, ...patient };
+  const { module } = await startShop(database.url, options, [], featuresOf('smtp://127.0.0.1', 'sale'));
+  onCleanup(() => module.close());
 
-  await drain();
+  await module.get(DeliveryDrainer).drain();
 
-  expect(arrived()).toEqual(fixture.due);
+  expect(receiver.requests.map((each) => verifiedWebhook(each, fixture.secrets[each.path]!))).toEqual(fixture.due);
+});
+
+it('shows no deadline for a failed delivery whose dedupe key a newer one has taken, and refuses to retry it', async () => {
+  const { operations, fixture } = await upgrade('2.0.0', []);
+  const { id, deadline } = fixture.rows.deliveries!.find(
+    (row) => row.dedupe_key === null && row.dedupe_digest && row.status === 'failed',
+  )!;
+  expect(deadline).not.toBeNull();
+
+  expect(await operations.show(id)).toMatchObject({ deadline: null, dedupeKeyTakenBy: expect.any(String) });
+  await expect(operations.retry(id, ada)).rejects.toThrow('has taken its dedupeKey');
 });
 
 it.each([

@@ -144,7 +144,9 @@ export async function installationOf(release: Release, template?: TestDatabase) 
     async expectWhole(): Promise<void> {
       expect(await describeSchema(database)).toEqual(await (newestSchema ??= describeNewest()));
       const rows = await readRows(database);
-      const { schema_migrations: _, ...tables } = afterStep66(release === '0.1.0' ? converted(rowsBefore) : rowsBefore);
+      const { schema_migrations: _, ...tables } = afterConversions(
+        release === '0.1.0' ? converted(rowsBefore) : rowsBefore,
+      );
       for (const [table, before] of Object.entries(tables)) {
         // Later migrations may add columns. A purge gets a new id, to which nothing refers.
         const columns = Object.keys(before[0] ?? {}).filter((name) => table !== 'delivery_purges' || name !== 'id');
@@ -226,9 +228,12 @@ export async function installationOf(release: Release, template?: TestDatabase) 
   };
 }
 
-/** Of the rows that this step converts, the large fixtures have only holds that name a tenant. */
-const afterStep66 = (rows: Rows): Rows => ({
+const hasLostKey = (row: Rows[string][number]): boolean => row.dedupe_key === null && row.dedupe_digest !== null;
+
+/** Of the rows that steps 66 and 78 convert, the large fixtures have holds with a tenant, and a lost dedupe key. */
+const afterConversions = (rows: Rows): Rows => ({
   ...rows,
+  deliveries: rows.deliveries!.map((row) => (hasLostKey(row) ? { ...row, deadline: null } : row)),
   delivery_lanes: rows.delivery_lanes!.map((row) => ({ ...row, tenant: '' })),
 });
 

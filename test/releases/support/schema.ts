@@ -19,11 +19,16 @@ const descriptions = [
      FROM pg_trigger t JOIN pg_class c ON c.oid = tgrelid WHERE relnamespace = $1::regnamespace AND NOT tgisinternal`,
   `SELECT concat_ws(' ', pg_get_functiondef(oid), obj_description(oid, 'pg_proc'))
      FROM pg_proc WHERE pronamespace = $1::regnamespace`,
+  `SELECT concat_ws(' ', 'right', name, privilege_type, CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END)
+     FROM (SELECT oid::regprocedure::text, coalesce(proacl, acldefault('f', proowner)) FROM pg_proc WHERE pronamespace = $1::regnamespace
+            UNION ALL
+           SELECT relname, coalesce(relacl, acldefault('r', relowner)) FROM pg_class WHERE relnamespace = $1::regnamespace AND relkind <> 'i'
+          ) objects (name, rights), aclexplode(rights)`,
   `SELECT pg_get_viewdef(oid) FROM pg_class WHERE relnamespace = $1::regnamespace AND relkind IN ('v', 'm')`,
   `SELECT concat_ws(' ', 'type', typname, typtype) FROM pg_type WHERE typnamespace = $1::regnamespace`,
 ];
 
-/** Everything that is defined in a schema, apart from the order of columns. */
+/** Everything that is defined in a schema, with its rights, apart from the order of columns. */
 export async function describeSchema(database: Pick<TestDatabase, 'query'>, schema = 'deliveries'): Promise<string[]> {
   const text = `SELECT line FROM (${descriptions.join(' UNION ALL ')}) AS objects (line)`;
   return (await database.query<{ line: string }>(text, [schema])).map(({ line }) => line).toSorted();

@@ -1,6 +1,6 @@
 // Rotating the storage key reseals endpoints and namespaces, but not messages. Messages end by themselves, and
 // rewriting them would compete with the workers for their rows.
-import { NamedSql, outboxPrefix, type QueueSeam, webhooksChannel } from '../../../queue/src';
+import { NamedSql, outboxPrefix, type QueueSeam } from '../../../queue/src';
 import { type EndpointRow, openContent, sealContent } from '../endpoints/endpoint/endpoint-store';
 import { WebhookConfigurationError } from '../core/errors';
 import { resealInbox } from '../receiving/inbox/reseal-inbox';
@@ -160,10 +160,6 @@ SELECT key,
           .join('\n        ')}
         SELECT 'message', payload->>'key' FROM ${schema}.deliveries
          WHERE channel LIKE '${outboxPrefix}%' AND status IN ('failed', 'cancelled')
-        UNION ALL
-        SELECT 'message', d.payload->>'storageKey' FROM ${schema}.deliveries d
-         WHERE d.channel = '${webhooksChannel}' AND d.recipient IS NOT NULL
-           AND NOT EXISTS (SELECT FROM ${schema}.webhook_messages m WHERE m.tenant = d.tenant AND m.id = d.id)
         UNION ALL
         SELECT 'message', ${storageKeySql} FROM ${schema}.webhook_messages
         UNION ALL

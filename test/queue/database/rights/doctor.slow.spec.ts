@@ -149,8 +149,8 @@ it('doctor knows every table, and every function that a process may call', async
   expect([...Object.keys(neededRights), ...ownerOnlyTables].toSorted()).toEqual(
     await names(`SELECT tablename AS name FROM pg_tables WHERE schemaname = 'deliveries'`),
   );
-  const calledByOwner = ['caller', 'caller_may_report', 'prepare_for_citus'];
-  expect([...Object.values(neededFunctions).flat(), ...calledByOwner].toSorted()).toEqual(
+  // Only the owner can use prepare_for_citus.
+  expect([...Object.values(neededFunctions).flat(), 'prepare_for_citus'].toSorted()).toEqual(
     await names(`SELECT DISTINCT proname AS name FROM pg_proc
                   WHERE pronamespace = 'deliveries'::regnamespace AND prorettype <> 'trigger'::regtype`),
   );

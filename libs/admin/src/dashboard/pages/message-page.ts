@@ -324,10 +324,7 @@ function detailFacts(view: View, facts: MessageFacts): Fact[] {
       wasFiltered(delivery) ? 'Reason' : 'Last error',
       lastError !== null && all(lastError, { channel, error: lastError }),
     ],
-    [
-      hasHandlers(channel) ? 'Run before' : 'Send before',
-      deadline && !delivery.dedupeKeyTakenBy && view.clock.time(deadline),
-    ],
+    [hasHandlers(channel) ? 'Run before' : 'Send before', deadline && view.clock.time(deadline)],
     ['Message id', message && message.id !== id && html`<code>${message.id}</code>`],
     [
       'Event id',

@@ -82,6 +82,8 @@ export const ownerOnlyTables: readonly string[] = [
 export const neededFunctions: Readonly<Record<'recording' | 'features', readonly string[]>> = {
   recording: ['has_subscribers', 'record_many', 'record_one'],
   features: [
+    'caller',
+    'caller_may_report',
     'closed_handlers',
     'drop_ended_streaks',
     'failure_streaks',
@@ -96,7 +98,6 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'next_replay_at',
     'note_backlogs',
     'note_purge',
-    'noted_purges',
     'oldest_release',
     'purge_repeats',
     'record_leased',

@@ -25,7 +25,6 @@ import { FormatError, FormatErrorLog } from '../format/format-error';
 import { Formats, type IdentifiedMessage } from '../format/formats';
 import { AttemptLog, type AttemptResultColumns } from '../log/attempt-log';
 import { throttledCause } from '../log/attempt-reason';
-import { copyEmbeddedMessage, hasEmbeddedMessage } from '../message/embedded-message';
 import { openStoredMessage } from '../message/old-messages';
 import { LargeBodies } from '../message/large-bodies';
 import type { MessageReference } from '../publish/publisher';
@@ -125,11 +124,7 @@ export class EndpointSender {
   /** Finds the endpoint and the message. Ends the attempt if one is gone, or if the endpoint has unsubscribed. */
   private async load(delivery: Delivery<MessageReference>, attempt: Attempt): Promise<StageResult<LoadedAttempt>> {
     const trustedUntil = performance.now() + claimTrustedForMs;
-    let shipment = (readWithClaim(delivery, attempt) as Shipment | undefined) ?? (await this.loadShipment(delivery));
-    if (shipment?.type === null && hasEmbeddedMessage(delivery.payload)) {
-      await copyEmbeddedMessage(this.seam, delivery.id);
-      shipment = await this.loadShipment(delivery);
-    }
+    const shipment = (readWithClaim(delivery, attempt) as Shipment | undefined) ?? (await this.loadShipment(delivery));
     // A failure would block its subject, and customers can't skip what no longer exists.
     const giveUp = isSubjectKey(delivery.orderingKey, delivery.lane) ? cancelled : failed;
     if (!shipment) return endWith(giveUp(webhookErrors.endpointDeleted));

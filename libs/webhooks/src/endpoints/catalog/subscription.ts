@@ -1,9 +1,7 @@
 import { entriesFor } from './entries';
 
-/*
- * An endpoint subscribes to `*`, to exact types, and to patterns such as `order.*`. In the column `event_types`, 1.9.0
- * and earlier have also stored the types that a pattern matches.
- */
+// An endpoint subscribes to `*`, to exact types, and to patterns such as `order.*`. The column `event_types` can have a
+// type beside a pattern that covers it, for example if a customer has ticked both in the portal.
 
 export const isPattern = (entry: string): boolean => entry.endsWith('.*');
 

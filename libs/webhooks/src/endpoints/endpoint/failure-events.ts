@@ -30,23 +30,19 @@ const followsFailureSql = (schema: string): string => `EXISTS (
      WHERE up.depth < ${maxCauseDepth})
   SELECT FROM up WHERE up.depth > 0 AND up.event_id::text LIKE '%${failureIdSuffix}')`;
 
-/**
- * Selects the ended deliveries that the application hears of. A delivery with an embedded message has its type in the
- * payload, because that message is only copied at the first attempt. $1 ids
- */
+/** Selects the ended deliveries that the application hears of. $1 ids */
 const lostMessagesSql = (schema: string): string => `
 SELECT d.id, d.event_id, d.traceparent, d.last_error, d.settled_at, d.message, e.id AS endpoint_id, e.tenant,
-       coalesce(m.type, d.payload->>'type') AS type, m.subject
+       m.type, m.subject
   FROM unnest($1::uuid[]) AS n (id)
  CROSS JOIN LATERAL (
     SELECT d.*, ${toUuidSql("d.payload->>'message'")} AS message, ${toUuidSql('d.lane')} AS endpoint
       FROM ${schema}.deliveries d WHERE ${byId('d', 'n.id')} LIMIT 1) d
  CROSS JOIN LATERAL (${endpointByIdSql(schema, 'd.endpoint')}) e
-  LEFT JOIN LATERAL (
+ CROSS JOIN LATERAL (
     SELECT m.type, m.subject FROM ${schema}.webhook_messages m WHERE m.tenant = e.tenant AND m.id = d.message LIMIT 1
-  ) m ON true
- WHERE e.tenant = d.tenant AND d.message IS NOT NULL AND (m.type IS NOT NULL OR d.payload ? 'type')
-   AND NOT d.payload ? 'test' AND d.last_error <> '${webhookErrors.endpointDisabled}'
+  ) m
+ WHERE e.tenant = d.tenant AND NOT d.payload ? 'test' AND d.last_error <> '${webhookErrors.endpointDisabled}'
    AND NOT ${followsFailureSql(schema)}`;
 
 /** A row of {@link lostMessagesSql}. */
