@@ -7,6 +7,7 @@ import { useApp } from '../support/fixture';
 import { SenderApp } from '../support/webhooks/sender-app';
 import { newKeyring } from '../support/webhooks/webhooks-app';
 import { checkout, lastRelease } from '../support/releases/checkout';
+import { readFixture } from './support/fixture';
 import { migrateTo } from './support/neighbours';
 
 const fixture = useApp({ empty: true });
@@ -28,7 +29,7 @@ async function upgradeWith(setUp: (role: string) => string, { roleOwnsTables = f
   fixture.onCleanup(() => migrator.end());
 
   if (roleOwnsTables) await migrator.query(`SET ROLE ${role}`);
-  await migrateTo(migrator, 65);
+  await migrateTo(migrator, readFixture(lastRelease).rows.schema_migrations!.length);
   await migrator.query(`RESET ROLE; ${setUp(role)}`);
   await migrateTo(migrator);
   return Object.assign(new URL(database.url), { username: role, password: 'test' }).href;
