@@ -18,10 +18,10 @@ const { database } = fixture;
 const role = (): string => `start_${database.name}`;
 const url = (): string => Object.assign(new URL(database.url), { username: role(), password: 'x' }).href;
 
-// The role has what the manual of the last release gives an application without emails and webhooks.
+// The role has what the last release gives an application without emails, webhooks and rate limits.
 beforeEach(async () => {
   const common = grantsOf('rights', 'application', role(), checkout(lastRelease)).filter(
-    (grant) => !/webhook_|queued_emails/.test(grant),
+    (grant) => !/webhook_|queued_emails|delivery_waitlists/.test(grant),
   );
   await database.query([`CREATE ROLE ${role()} LOGIN PASSWORD 'x'`, ...common].join(';'));
   fixture.onCleanup(async () => {
