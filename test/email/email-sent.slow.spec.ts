@@ -231,7 +231,9 @@ it('adds no statement to an email without this reaction, and none that names the
   await send();
   const { statements, texts } = await send();
   expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }, { status: 'succeeded' }]);
-  expect(statements.filter((name) => /settle/.test(name))).toEqual([expect.stringContaining('deliveries_settle_runs')]);
+  expect(statements.filter((name) => /settle/.test(name))).toEqual([
+    expect.stringContaining('deliveries_settle_successes'),
+  ]);
   expect(texts.filter((text) => /^BEGIN|queued_emails|record_story/.test(text))).toEqual([]);
 });
 

@@ -38,6 +38,6 @@ it('a handler without these options takes one claim and one settle per event', a
   }
   expect(all.map(({ name }) => name).filter((name) => /claim|heads|settle|pace|ready/.test(name))).toEqual([
     'deliveries_claim_recorded_lane_known',
-    'deliveries_settle_runs',
+    'deliveries_settle_successes',
   ]);
 });

@@ -508,13 +508,13 @@ it('does not settle a success if its row gets a new token between the snapshot a
   );
   const tokens = [(await rowOf(database, taken!)).claim_token, (await rowOf(database, kept!)).claim_token];
   // The original statement with an added wait, after it has taken its snapshot and before it reads the rows.
-  const plain = settleSuccessesSql('"deliveries"');
-  const waiting = plain.replace('SELECT * FROM unnest(', 'SELECT o.* FROM pg_advisory_xact_lock(43), unnest(');
+  const plain = settleSuccessesSql.text('"deliveries"');
+  const waiting = plain.replace('FROM unnest(', 'FROM pg_advisory_xact_lock(43), unnest(');
   expect(waiting).not.toBe(plain);
   other = new Client({ connectionString: database.url });
   await other.connect();
   await database.query('SELECT pg_advisory_lock(43)');
-  const settling = other.query<{ ids: string[] }>(waiting, [[taken, kept], tokens]);
+  const settling = other.query<{ ids: string[] }>(waiting, [[taken, kept], tokens, [], [], 'test']);
   await until('it waits for the lock', async () => {
     const [row] = await database.query<{ count: number }>(
       `SELECT count(*)::integer AS count FROM pg_locks

@@ -3,13 +3,9 @@ import { Obstacles } from '../../../libs/queue/src/database/connections/obstacle
 import { Shortages } from '../../../libs/queue/src/database/connections/shortages';
 import type { WorkerDatabase } from '../../../libs/queue/src/database/connections/worker-database';
 import type { Settlement } from '../../../libs/queue/src/workers/settle/decide-settlement';
-import {
-  type HookedWrite,
-  type OutcomeToWrite,
-  type Settled,
-  Settler,
-  type SettleRow,
-} from '../../../libs/queue/src/workers/settle/settler';
+import { type OutcomeToWrite, type Settled, Settler } from '../../../libs/queue/src/workers/settle/settler';
+import type { HookedWrite } from '../../../libs/queue/src/workers/settle/hooked-write';
+import type { SettleRow } from '../../../libs/queue/src/workers/settle/settle-query';
 import { gate } from '../../support/until';
 import { type Sql, type SqlValues, toQuery } from '../../../libs/queue/src/database/connections/named-sql';
 

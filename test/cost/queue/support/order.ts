@@ -145,12 +145,12 @@ export async function meter(): Promise<Meter> {
       ),
     settle: async () => {
       const { fence, list } = await claimed();
-      return measure(`deliveries_settle(${fence},
-        ${list(() => `'succeeded'`, 'text')}, ${list(() => 'NULL', 'float8')}, ${list(() => 'NULL', 'text')},
-        ${list(() => 'NULL', 'text')}, ${list(() => 'NULL', 'timestamptz')}, ${list(() => String(lease), 'float8')},
-        ${list(() => 'false', 'boolean')}, '${anyToken}', ${list(() => 'NULL', 'float8')})`);
+      // `unnest` fills the shorter lists with nulls.
+      const no = list(() => 'false', 'boolean');
+      return measure(`deliveries_settle(${fence}, ${list(() => `'succeeded'`, 'text')}, '{}', '{}', '{}', '{}', '[]', '{}',
+        '{}', ${no}, ${no}, ${list(() => String(lease), 'float8')}, '${anyToken}', 'test')`);
     },
-    settleSuccesses: async () => measure(`deliveries_settle_successes(${(await claimed()).fence})`),
+    settleSuccesses: async () => measure(`deliveries_settle_successes(${(await claimed()).fence}, '{}', '{}', 'test')`),
     giveBack: async () => {
       const { fence, list } = await claimed();
       return measure(`deliveries_give_back(${fence}, ${list(() => '0', 'float8')})`);

@@ -52,7 +52,7 @@ it.each<[keyof typeof tlsProblems | undefined, string, string?]>([
 
 it.each([
   ['the refused statement', 5_000, 'deliveries_claim'],
-  ['a stored outcome', 5_000, 'deliveries_settle_runs'],
+  ['a stored outcome', 5_000, 'deliveries_settle_successes'],
   ['any other statement', 120_000, 'deliveries_poll'],
 ])('takes %s for the end of a shortage after %i ms without a refusal', (_, quietMs, statement) => {
   const shortages = new Shortages({ report() {}, clear() {} } as unknown as Obstacles);

@@ -9,55 +9,14 @@ import { laneHeld } from '../../channels/pause/lane-holds.sql';
 /** The SQL condition that the attempt of delivery `d` is an extra one, which a person has asked for. */
 const isExtraAttemptSql = 'd.planned_at IS NOT NULL';
 
-/** SQL for the parts of {@link buildSettleSql} in which interrupted attempts differ from others. */
-interface SettleRules {
-  /** The condition under which `due_at` stays as it is. */
-  readonly keepsPlace: string;
-  /** The condition under which an attempt counts neither for `maxAttempts` nor for the backoff. */
-  readonly isUncounted: string;
-  /** The new value of `last_error`. */
-  readonly lastError: string;
-}
+/** The SQL condition that the outcome `l` leaves the due time of its delivery `d` as it is. */
+const keepsPlaceSql = `l.due_in IS NULL OR l.is_interrupted AND l.due_in = 0 AND NOT ${isExtraAttemptSql}`;
 
-/** The SQL fragments of {@link buildSettleSql} for a batch in which no shutdown has interrupted an attempt. */
-const usualRules: SettleRules = {
-  keepsPlace: 'l.due_in IS NULL',
-  isUncounted: isExtraAttemptSql,
-  lastError: 'l.error',
-};
-
-/** SQL for the parts of {@link buildSettleSql} that store thrown errors and handlers' runs. Each continues a list. */
-interface SettleDetails {
-  readonly outcomeArrays: string;
-  readonly outcomeColumns: string;
-  readonly assignments: string;
-  readonly attemptColumns: string;
-  readonly attemptValues: string;
-}
-
-/** The details of a batch with neither errors nor runs, which doesn't pay for them. */
-const noDetails: SettleDetails = {
-  outcomeArrays: '',
-  outcomeColumns: '',
-  assignments: '',
-  attemptColumns: '',
-  attemptValues: '',
-};
-
-/** The details of a batch with a thrown error or a handler's run. */
-const errorsAndRuns: SettleDetails = {
-  outcomeArrays: ', $runDurations::float8[]',
-  outcomeColumns: ', took',
-  assignments: `,${storeRun('l.started_at', 'l.took', '$process::text')}`,
-  attemptColumns: ', error_class, place, details',
-  attemptValues: `,
-         $thrown::jsonb->(n::integer - 1)->>'class',
-         $thrown::jsonb->(n::integer - 1)->>'place',
-         $thrown::jsonb->(n::integer - 1)->'details'`,
-};
+/** The SQL condition that the attempt of outcome `l` counts neither for `maxAttempts` nor for the backoff. */
+const isUncountedSql = `${isExtraAttemptSql} OR l.is_interrupted AND ${isHandlerChannelSql('d.channel')}`;
 
 /**
- * Builds the SQL that writes a batch of outcomes. One statement, one commit.
+ * Writes a batch of outcomes. One statement, one commit.
  *
  * - Outcomes find their rows by id and token only. The claim's token is a fencing token, so a worker that was replaced
  *   can't write. A condition on the status would let the planner use the partial index of due deliveries instead of the
@@ -83,20 +42,43 @@ const errorsAndRuns: SettleDetails = {
  * An extra attempt doesn't count, and its delivery is due as planned. The row decides this, since an attempt can become
  * an extra one while it is in flight.
  *
+ * As after a crash, a delivery that a shutdown has interrupted keeps its place in the queue and its earlier error. That
+ * attempt doesn't count for a handler. It does in other channels, because their receiver may have got the request.
+ *
  * A row may be parked after its lease has expired, while its worker is still sending.
  *
  * The lease is cleared together with the token, unless the channel is still sending. It then stays, so that no delivery
  * of the key is sent before it expires, even if this one is retried or cancelled in the meantime.
  */
-const buildSettleSql = (schema: string, details: SettleDetails, rules: SettleRules): string => `
+export const settleSql = new NamedSql(
+  [
+    // Each of these has one element for each outcome.
+    'ids',
+    'tokens',
+    'statuses',
+    'dueIn', // The ms until the delivery is due again, or null unless it stays pending.
+    'minDelays', // The shortest delay in ms to which a catch-up may cut the retry, or null if it keeps its time.
+    'attemptOutcomes', // This and the next are null if the attempt needs no row.
+    'errors',
+    'thrown', // A JSON list of `ThrownError` or null.
+    'startedAt',
+    'runDurations', // How long the handler has run in ms, or null if none has.
+    'interrupted',
+    'stillSending', // Whether the channel of an ordered delivery has not returned.
+    'chainLeases', // The lease for the chain in ms, or null for no chain.
+    // These two hold for the whole batch.
+    'chainToken',
+    'process',
+  ],
+  (schema) => `
 WITH
 outcome AS (
   SELECT *
-    FROM unnest($ids::uuid[], $tokens::uuid[], $statuses::text[], $dueIn::float8[], $attemptOutcomes::text[],
-                $errors::text[], $startedAt::timestamptz[], $chainLeases::float8[],
-                $stillSending::boolean[], $minDelays::float8[]${details.outcomeArrays})
-         WITH ORDINALITY AS o (id, token, status, due_in, attempt_outcome, error, started_at, chain_lease,
-                               still_sending, min_delay${details.outcomeColumns}, n)
+    FROM unnest($ids::uuid[], $tokens::uuid[], $statuses::text[], $dueIn::float8[], $minDelays::float8[],
+                $attemptOutcomes::text[], $errors::text[], $startedAt::timestamptz[], $runDurations::float8[],
+                $interrupted::boolean[], $stillSending::boolean[], $chainLeases::float8[])
+         WITH ORDINALITY AS o (id, token, status, due_in, min_delay, attempt_outcome, error, started_at, took,
+                               is_interrupted, still_sending, chain_lease, n)
 ),
 -- Locks the deliveries that still have the token of their outcome.
 locked AS MATERIALIZED (
@@ -113,20 +95,20 @@ settled AS (
            SELECT due, CASE WHEN l.min_delay IS NULL THEN NULL
                             WHEN ${isExtraAttemptSql} THEN d.backoff_due_at
                             ELSE due END
-             FROM (SELECT CASE WHEN ${rules.keepsPlace} THEN d.due_at
+             FROM (SELECT CASE WHEN ${keepsPlaceSql} THEN d.due_at
                                ELSE greatest(coalesce(d.planned_at, clock_timestamp() + l.due_in * interval '1 ms'),
                                              clock_timestamp(),
                                              CASE WHEN l.still_sending THEN d.lease_expires_at END) END AS due
                    OFFSET 0) once),
          backoff_min_ms = l.min_delay,
-         attempts_at_retry = least(d.attempts, d.attempts_at_retry + (${rules.isUncounted})::integer),
+         attempts_at_retry = least(d.attempts, d.attempts_at_retry + (${isUncountedSql})::integer),
          planned_at = NULL,
          settled_at = CASE WHEN l.due_in IS NULL THEN clock_timestamp() END,
-         last_error = ${rules.lastError},
+         last_error = coalesce(CASE WHEN l.is_interrupted THEN d.last_error END, l.error),
          claim_token = NULL,
          parked = false,
          lease_expires_at = CASE WHEN l.still_sending THEN d.lease_expires_at END,
-         blocks_key = l.still_sending AND l.status = 'cancelled'${details.assignments}
+         blocks_key = l.still_sending AND l.status = 'cancelled',${storeRun('l.started_at', 'l.took', '$process::text')}
     FROM locked l
    WHERE d.ctid = l.ctid
   RETURNING d.id, d.attempts, d.channel, d.ordering_key, d.ordinal, d.status, l.n, l.attempt_outcome, l.error,
@@ -134,8 +116,11 @@ settled AS (
 ),
 attempt AS (
   INSERT INTO ${schema}.delivery_attempts
-         (delivery_id, number, started_at, ended_at, outcome, error${details.attemptColumns})
-  SELECT id, attempts, started_at, clock_timestamp(), attempt_outcome, error${details.attemptValues}
+         (delivery_id, number, started_at, ended_at, outcome, error, error_class, place, details)
+  SELECT id, attempts, started_at, clock_timestamp(), attempt_outcome, error,
+         $thrown::jsonb->(n::integer - 1)->>'class',
+         $thrown::jsonb->(n::integer - 1)->>'place',
+         $thrown::jsonb->(n::integer - 1)->'details'
     FROM settled
    WHERE attempt_outcome IS NOT NULL
 ),
@@ -195,80 +180,8 @@ SELECT CASE (SELECT count(*) FROM ${schema}.deliveries d WHERE d.id = o.id AND d
             WHEN 0 THEN 'gone' ELSE 'locked' END,
        n::integer, ${nullClaimColumns}
   FROM outcome o
- WHERE n NOT IN (SELECT n FROM settled)`;
-
-/**
- * Writes a batch of outcomes; see {@link buildSettleSql}. All parameters but `$chainToken` have one element for each
- * outcome.
- *
- * - `$dueIn`: the ms until the delivery is due again, or null unless it stays pending
- * - `$minDelays`: the shortest delay in ms to which a catch-up may cut the retry, or null if it keeps its time
- * - `$attemptOutcomes` and `$errors`: null if the attempt needs no row
- * - `$chainLeases`: the lease for the chain in ms, or null for no chain
- * - `$stillSending`: whether the channel of an ordered delivery has not returned
- * - `$chainToken`: the token for the deliveries that the chain claims
- */
-export const settleSql = new NamedSql(
-  [
-    'ids',
-    'tokens',
-    'statuses',
-    'dueIn',
-    'attemptOutcomes',
-    'errors',
-    'startedAt',
-    'chainLeases',
-    'stillSending',
-    'chainToken',
-    'minDelays',
-  ],
-  (schema) => buildSettleSql(schema, noDetails, usualRules),
+ WHERE n NOT IN (SELECT n FROM settled)`,
 );
-
-/**
- * Writes a batch of outcomes like {@link settleSql}, and stores thrown errors and handlers' runs.
- *
- * - `$thrown`: a JSON list with a `ThrownError` or null for each outcome
- * - `$runDurations`: how long each handler has run, in ms
- */
-export const settleDetailedSql = new NamedSql(
-  [...settleSql.parameters, 'thrown', 'runDurations', 'process'],
-  (schema) => buildSettleSql(schema, errorsAndRuns, usualRules),
-);
-
-/** The SQL condition that a shutdown has interrupted the attempt of outcome `l`. */
-const isInterruptedSql = '($interrupted::boolean[])[l.n]';
-
-/**
- * Writes a batch of outcomes of which a shutdown has interrupted some. It is {@link settleDetailedSql} with
- * `$interrupted`: for each outcome, whether its attempt was interrupted.
- *
- * As after a crash, an interrupted delivery keeps its place in the queue and its earlier error. The attempt doesn't
- * count for a handler. It does in other channels, because their receiver may have got the request.
- */
-export const settleInterruptedSql = new NamedSql([...settleDetailedSql.parameters, 'interrupted'], (schema) =>
-  buildSettleSql(schema, errorsAndRuns, {
-    keepsPlace: `l.due_in IS NULL OR ${isInterruptedSql} AND l.due_in = 0 AND NOT ${isExtraAttemptSql}`,
-    isUncounted: `${isExtraAttemptSql} OR ${isInterruptedSql} AND ${isHandlerChannelSql('d.channel')}`,
-    lastError: `coalesce(CASE WHEN ${isInterruptedSql} THEN d.last_error END, l.error)`,
-  }),
-);
-
-/** The SQL assignments that mark a delivery as succeeded and end its lease. */
-const setSucceededSql = `status = 'succeeded',
-         settled_at = clock_timestamp(),
-         last_error = NULL,
-         claim_token = NULL,
-         lease_expires_at = NULL,
-         parked = false`;
-
-/** The SQL join that locks the delivery of outcome `o` if it still has the claim's token. It skips locked rows. */
-const lockClaimedSql = (schema: string): string => `CROSS JOIN LATERAL (
-      SELECT d.ctid
-        FROM ${schema}.deliveries d
-       WHERE d.id = o.id
-         AND d.claim_token = o.token
-         FOR UPDATE SKIP LOCKED) d`;
 
 /**
  * A cheaper statement for batches of plain successes, the most common case: they need no attempt rows and no chain.
@@ -278,37 +191,29 @@ const lockClaimedSql = (schema: string): string => `CROSS JOIN LATERAL (
  * The token is checked when the row is locked, and can't change after that. The update finds the locked rows by their
  * position (`ctid`), which saves a look-up in the primary key. It skips a row that has changed since the snapshot.
  *
- * $1 ids · $2 tokens
+ * An element of `$runDurations` is null unless a handler has run.
  */
-export const settleSuccessesSql = (schema: string): string => `
-WITH locked AS MATERIALIZED (
-  SELECT d.ctid
-    FROM (SELECT * FROM unnest($1::uuid[], $2::uuid[]) AS o (id, token) ORDER BY id) o
-   ${lockClaimedSql(schema)}
-), settled AS (
-  UPDATE ${schema}.deliveries d
-     SET ${setSucceededSql}
-   WHERE d.ctid = ANY (ARRAY (SELECT ctid FROM locked))
-  RETURNING d.id
-)
-SELECT coalesce(json_agg(id), '[]') AS ids FROM settled`;
-
-/**
- * Writes a batch of plain successes like {@link settleSuccessesSql}, and stores the times of handlers' runs.
- *
- * A duration is null for the deliveries of other channels.
- */
-export const settleRunsSql = new NamedSql(
-  ['ids', 'tokens', 'startsMs', 'durationsMs', 'process'],
+export const settleSuccessesSql = new NamedSql(
+  ['ids', 'tokens', 'startsMs', 'runDurations', 'process'],
   (schema) => `
 WITH locked AS MATERIALIZED (
   SELECT d.ctid, o.started, o.took
-    FROM unnest($ids::uuid[], $tokens::uuid[], $startsMs::float8[], $durationsMs::float8[])
+    FROM unnest($ids::uuid[], $tokens::uuid[], $startsMs::float8[], $runDurations::float8[])
       AS o (id, token, started, took)
-   ${lockClaimedSql(schema)}
+   CROSS JOIN LATERAL (
+      SELECT d.ctid
+        FROM ${schema}.deliveries d
+       WHERE d.id = o.id
+         AND d.claim_token = o.token
+         FOR UPDATE SKIP LOCKED) d
 ), settled AS (
   UPDATE ${schema}.deliveries d
-     SET ${setSucceededSql},${storeRun('to_timestamp(l.started / 1000)', 'l.took', '$process::text')}
+     SET status = 'succeeded',
+         settled_at = clock_timestamp(),
+         last_error = NULL,
+         claim_token = NULL,
+         lease_expires_at = NULL,
+         parked = false,${storeRun('to_timestamp(l.started / 1000)', 'l.took', '$process::text')}
     FROM locked l
    WHERE d.ctid = l.ctid
   RETURNING d.id
