@@ -204,6 +204,15 @@ CREATE INDEX delivery_counts_at_idx ON delivery_counts USING btree (at);
 -- For the charts of channels, whose rows are scattered among those of lanes
 CREATE INDEX delivery_counts_chart_idx ON delivery_counts USING btree (at) INCLUDE (channel, succeeded, retried, failed) WHERE lane = ''::text;
 
+-- Whose tables these are. Empty until production sends or an operator decides. Only its owner needs rights
+CREATE TABLE delivery_environment (
+  only_row boolean DEFAULT true NOT NULL,
+  name text NOT NULL,
+  CONSTRAINT delivery_environment_pkey PRIMARY KEY (only_row),
+  CONSTRAINT delivery_environment_name_check CHECK (name = ANY (ARRAY['production'::text, 'development'::text])),
+  CONSTRAINT delivery_environment_only_row_check CHECK (only_row)
+);
+
 -- One row for each handler and event type. Rows outlive processes, and only functions write them
 CREATE TABLE delivery_handlers (
   channel text COLLATE "C" NOT NULL,

@@ -69,6 +69,7 @@ import { purgeLookupsStep } from './0075-purge-lookups';
 import { automaticSubscriptionsStep } from './0076-automatic-subscriptions';
 import { orderedDedupeKeysStep } from './0077-ordered-dedupe-keys';
 import { oldProcessRowsStep } from './0078-old-process-rows';
+import { environmentStep } from './0079-environment';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
 import {
   workerFunctionsStep24,
@@ -159,6 +160,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   automaticSubscriptionsStep,
   orderedDedupeKeysStep,
   oldProcessRowsStep,
+  environmentStep,
 ];
 
 /** The schema version that this release requires. */

@@ -23,7 +23,10 @@ BEGIN
          r."isProduction", has_table_privilege(@schema@.caller(), '@schema@.deliveries', 'UPDATE'), r.channels,
          (SELECT coalesce(jsonb_agg(to_jsonb(n) - 'settings'), '[]') FROM jsonb_to_recordset(report->'handlers') AS n (channel text, destination text, name text, type text, subscribed boolean, runs boolean, settings jsonb)),
          coalesce(own.recorded, '{}') || (
-           SELECT coalesce(jsonb_object_agg(t.key, jsonb_build_object('first', coalesce((own.recorded->t.key->>'first')::float8, at), 'last', at)), '{}')
+           SELECT coalesce(jsonb_object_agg(t.key, jsonb_strip_nulls(jsonb_build_object(
+                    'first', coalesce((own.recorded->t.key->>'first')::float8, at), 'last', at,
+                    -- For a type that has caused no delivery: the channels that the process has offered it to.
+                    'ignoredBy', report->'unwanted'->t.key))), '{}')
              FROM jsonb_each_text(report->'recorded') t, LATERAL (SELECT least(age, greatest(0, age - t.value::float8 / 1000)) AS at) moment),
          own.started_at, now(),
          greatest(now() + CASE WHEN r.stops THEN 0 ELSE r."livesFor" END * interval '1 ms', own.drained_at + interval '1 hour'),

@@ -7,7 +7,8 @@ AS $$
 BEGIN
   IF TG_OP = 'INSERT' THEN
     -- This saves review_subscriptions an update of each new row.
-    IF NEW.applications = '{}' AND NEW.settings->'isProduction' = to_jsonb(EXISTS (SELECT FROM @schema@.delivery_processes p WHERE p.is_production)) THEN
+    IF NEW.applications = '{}' AND NEW.settings ? 'isProduction'
+       AND (NEW.settings->'isProduction' = 'true' OR @schema@.stored_environment() IS DISTINCT FROM 'production') THEN
       NEW.applications := ARRAY[NEW.application];
     END IF;
   ELSIF NEW.subscribed AND NOT OLD.subscribed AND NEW.missed_since IS NOT NULL THEN

@@ -19,6 +19,8 @@ afterEach(() => log.mockRestore());
 const startLines = (): string[] =>
   log.mock.calls.map(([line]) => String(line)).filter((line) => line.startsWith('Started'));
 
+const onlyRecords = '. This process has no workers, so it only records.';
+
 const handlerNamed = (name: string): Type => handlerOf(orderPaid, { name });
 
 function channelNamed(name: string): Type {
@@ -66,7 +68,13 @@ it.each([
   const channels = 'ABCDEFGHIJK'.split('', channelCount).map(channelNamed);
   await fixture.start([...handlers, ...channels], { workers: 0 });
 
-  expect(startLines()).toEqual([line]);
+  expect(startLines()).toEqual([handlerCount + channelCount > 0 ? line + onlyRecords : line]);
+});
+
+it('says that a process with run: [] only records', async () => {
+  await fixture.start([handlerNamed('crm')], { run: [] });
+
+  expect(startLines()).toEqual([`Started with 1 handler (crm)${onlyRecords}`]);
 });
 
 const mounted = { imports: [RouterModule.register([{ path: 'internal', module: DeliveriesModule }])] };
@@ -79,7 +87,7 @@ it.each<[string, TestOptions, Parameters<INestApplication['setGlobalPrefix']> | 
 ])('names the path %s, at which the dashboard opens', async (path, options, prefix) => {
   const origin = await serve({ admin, ...options }, (app) => prefix && app.setGlobalPrefix(...prefix));
 
-  expect(startLines()).toEqual([`Started with 1 handler (crm) and the dashboard at ${path}`]);
+  expect(startLines()).toEqual([`Started with 1 handler (crm) and the dashboard at ${path}${onlyRecords}`]);
   const page = await fetch(origin + path, { headers: { accept: 'text/html' } });
   expect([page.status, new URL(page.url).pathname]).toEqual([200, `${path}/now`]);
 });
@@ -88,7 +96,7 @@ it('names no dashboard if there is only the API, or no HTTP server', async () =>
   await serve({ admin: { ...admin, dashboard: false } });
   await fixture.start([handlerNamed('crm')], { admin, workers: 0 });
 
-  expect(startLines()).toEqual(['Started with 1 handler (crm)', 'Started with 1 handler (crm)']);
+  expect(startLines()).toEqual(Array(2).fill(`Started with 1 handler (crm)${onlyRecords}`));
 });
 
 it('has a line for each module, with its name', async () => {
@@ -98,7 +106,7 @@ it('has a line for each module, with its name', async () => {
 
   expect(startLines().toSorted()).toEqual([
     'Started "billing" with no handlers or channels',
-    'Started with 1 channel (warehouse)',
+    `Started with 1 channel (warehouse)${onlyRecords}`,
   ]);
 });
 

@@ -11,6 +11,7 @@ const small = [
   'database_identity',
   'delivery_channels',
   'delivery_handlers',
+  'delivery_processes',
   'webhook_namespaces',
   'webhook_places',
 ];

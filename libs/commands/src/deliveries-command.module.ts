@@ -26,6 +26,7 @@ import { ListCommand } from './commands/list.command';
 import { DoctorCommand } from './commands/doctor.command';
 import { DrainCommand } from './commands/drain.command';
 import { MigrateCommand } from './commands/migrate.command';
+import { EnvironmentCommand } from './commands/environment.command';
 import { GrantsCommand } from './commands/grants.command';
 import { HandlersCommand } from './commands/handlers.command';
 import { ProcessesCommand } from './commands/processes.command';
@@ -37,6 +38,7 @@ import { ReplaysCommand } from './commands/replays.command';
 export const commands: readonly Type<DeliveriesCommand>[] = [
   MigrateCommand,
   GrantsCommand,
+  EnvironmentCommand,
   DoctorCommand,
   SituationCommand,
   StatsCommand,

@@ -113,7 +113,7 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
    * @throws ChannelDefinitionError, DeliveriesOptionsError, SchemaBehindError
    */
   async onModuleInit(): Promise<void> {
-    const { dataSource, options } = this.queue;
+    const { dataSource, environment, options } = this.queue;
     warnOfOutdatedPeers();
     this.channels.complete();
     this.commits.start();
@@ -126,7 +126,8 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
     if (dataSource && this.channels.all().some(({ workers }) => workers > 0)) requireReplicationMode(dataSource);
     requireIgnoredSchema(this.discovery, this.queue);
     await checkServer(this.database, this.obstacles);
-    if (options.migrate) await this.schema.migrate();
+    const migrates = options.migrate && (await this.database.transaction((run) => environment.mayMigrate(run)));
+    if (migrates) await this.schema.migrate();
     await this.schema.requireCurrent();
     this.queue.start.hasTables = true;
     await warnOfCitus(this.database, this.queue.schema);

@@ -1,7 +1,7 @@
 import { Inject, Injectable, type InjectionToken, type OnModuleInit, type Provider } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { DeliveriesLogger } from '../../options/src';
-import { ChannelRegistry, hasHandlers, KnownHandlers, Queue } from '../../queue/src';
+import { ChannelRegistry, hasHandlers, KnownHandlers, ProcessReports, Queue } from '../../queue/src';
 
 /** How many handlers, or channels, the line names. It only counts a larger number. */
 const maxNamed = 10;
@@ -15,6 +15,7 @@ class StartLog implements OnModuleInit {
     private readonly queue: Queue,
     private readonly channels: ChannelRegistry,
     private readonly handlers: KnownHandlers,
+    private readonly reports: ProcessReports,
     private readonly http: HttpAdapterHost,
     @Inject(dashboardRoutesToken) private readonly dashboardRoutes: { readonly startPath: string } | null,
   ) {}
@@ -28,11 +29,13 @@ class StartLog implements OnModuleInit {
     const handlerNames = this.handlers.local.map(({ name }) => name);
     const channelNames = this.channels.names().filter((name) => !hasHandlers(name));
     const parts = [...listOrCount('handler', handlerNames), ...listOrCount('channel', channelNames)];
+    const onlyRecords = parts.length > 0 && !this.reports.sends;
     if (parts.length === 0) parts.push('no handlers or channels');
     // A worker without HTTP may share the options of the web server, but serves no pages.
     if (this.dashboardRoutes && this.http.httpAdapter) parts.push(`the dashboard at ${this.dashboardRoutes.startPath}`);
     const { name } = this.queue.options;
-    return `${name === undefined ? 'Started' : `Started "${name}"`} with ${joinWithAnd(parts)}`;
+    const line = `${name === undefined ? 'Started' : `Started "${name}"`} with ${joinWithAnd(parts)}`;
+    return onlyRecords ? `${line}. This process has no workers, so it only records.` : line;
   }
 }
 

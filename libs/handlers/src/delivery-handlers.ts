@@ -142,9 +142,7 @@ export class DeliveryHandlers implements OnModuleInit {
         instance: channel,
         lanes: [...handlers.values()].map(({ lane }) => lane),
         onUnknown: (destination) => {
-          const name = handlerNameOf(destination);
-          const isLeft = handlers.get(name)?.lane.isOff || this.known.standby.leavesHandler(handlersChannel, name);
-          if (!isLeft) channel.reportUnknown(destination);
+          if (!handlers.get(handlerNameOf(destination))?.lane.isOff) channel.reportUnknown(destination);
         },
       };
     }, findMissing);
@@ -251,11 +249,6 @@ export class DeliveryHandlers implements OnModuleInit {
       `${waiting.place} handles messages from "${sendersOf(waiting)[0]}", but there is no inbox. Import WebhooksModule with the options ` +
         'keyring and receive.',
     );
-  }
-
-  /** The work that this process leaves to live production processes. */
-  get standby(): KnownHandlers['standby'] {
-    return this.known.standby;
   }
 
   /** Returns all `@DeliveryHandler` methods of this module, and discovers them first if needed. */

@@ -105,6 +105,7 @@ export {
   timingTexts,
 } from './judging/handlers/handler-text';
 export { type DeliveryRow, Descriptions } from './reading/describe/descriptions';
+export { readEnvironment, setEnvironment } from './changing/immediate/environment';
 export { Processes } from './changing/immediate/processes';
 export { HandlerList, type ListedHandler } from './reading/processes/handler-list';
 export { type ProcessView, unsubscribedText, processWorkload } from './reading/processes/process';

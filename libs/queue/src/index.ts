@@ -245,6 +245,7 @@ export { WakeUps } from './database/wake-up/wake-ups';
 
 // The channels, handlers and applications that exist
 export { findMismatches, mayReadProcesses, type Mismatch, readMismatches } from './channels/applications/mismatches';
+export { type EnvironmentName, environmentNames } from './database/environment';
 export { ProcessReports } from './channels/applications/process-reports';
 export type {
   ChannelDescriber,

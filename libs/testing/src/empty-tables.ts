@@ -20,7 +20,8 @@ export function emptyTables({ database, schema }: QueueSeam, isStarted: boolean)
   return database.transaction(async (run) => {
     const existing = await run<{ name: string }>(
       `SELECT name FROM unnest($1::text[]) name WHERE to_regclass($2 || '.' || name) IS NOT NULL`,
-      [ownTables(), schema],
+      // The setting of the command `environment` must outlast the tests.
+      [ownTables().filter((name) => name !== 'delivery_environment'), schema],
     );
     const tables = existing.map(({ name }) => name).filter((name) => !isStarted || !startupTables.includes(name));
     if (tables.length === 0) return;

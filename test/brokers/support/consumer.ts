@@ -3,7 +3,7 @@ import { Obstacles } from 'nest-deliveries';
 import { received, WebhooksModule, type WebhookVerifierOptions } from 'nest-deliveries/webhooks';
 import { keyringOf } from '../../support/webhooks/inbox-app';
 import { handlerOf } from '../../support/handlers/handlers';
-import { startDeliveriesApp } from '../../support/deliveries-app';
+import { startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import type { BrokerFixture } from './fixture';
 
@@ -18,7 +18,12 @@ export interface Handled {
  * Starts a service that receives from the sender `orders`. Its handler runs one message at a time, in the order of
  * storing.
  */
-export async function startConsumer(fixture: BrokerFixture, orders: WebhookVerifierOptions, providers?: Type[]) {
+export async function startConsumer(
+  fixture: BrokerFixture,
+  orders: WebhookVerifierOptions,
+  providers?: Type[],
+  options?: TestOptions,
+) {
   const handled: Handled[] = [];
   const all = handlerOf(received('orders'), { name: 'all', orderingKey: () => 1 }, (payload, { message }) =>
     handled.push({ payload, ...message! }),
@@ -27,6 +32,7 @@ export async function startConsumer(fixture: BrokerFixture, orders: WebhookVerif
     imports: [WebhooksModule.forRoot({ keyring: keyringOf('a'), receive: { orders } })],
     sendTimeout: '20s',
     lease: '30s',
+    ...options,
   });
   fixture.onCleanup(() => app.close());
   const problems = (): string[] => app.module.get(Obstacles).current.map(({ problem }) => problem);

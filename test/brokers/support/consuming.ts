@@ -136,7 +136,7 @@ export function testConsuming(bus: Bus, fixture: BrokerFixture, server: () => Se
       expect(second.problems()).toEqual([]);
     });
 
-    test('leaves the messages to a live production process, and takes over when that has stopped', async () => {
+    test("leaves the messages to production once the tables are production's", async () => {
       await bus.declare(server(), 'left');
       const proxy = await fixture.proxy(server());
       const laptop = await consume('left', proxy);
@@ -144,18 +144,17 @@ export function testConsuming(bus: Bus, fixture: BrokerFixture, server: () => Se
       await laptop.payloads(1);
       await isEmpty('left');
 
-      const production = await withEnvironment({ NODE_ENV: 'production' }, () => consume('left'));
+      await fixture.database.query(`SELECT deliveries.set_environment('production')`);
+      fixture.onCleanup(() => fixture.database.query('DELETE FROM deliveries.delivery_environment'));
       await report(laptop.app);
       await until('the laptop has disconnected', () => proxy.connections() === 0);
-      const script = await consume('left', proxy);
+      await expect(consume('left', proxy)).rejects.toThrow('belong to production');
+      const script = await startConsumer(fixture, { from: bus.source(proxy.url, 'left') }, undefined, { run: [] });
+      await script.reports(`so it doesn't take the messages from "orders"`);
       await send('left', 2, 3);
+      const production = await withEnvironment({ NODE_ENV: 'production' }, () => consume('left'));
       expect(await production.payloads(2)).toEqual([2, 3]);
-      expect([proxy.connections(), ...laptop.problems(), ...script.problems()]).toEqual([0]);
-
-      await Promise.all([script.app.close(), production.app.close()]);
-      await report(laptop.app);
-      await send('left', 4);
-      expect(await laptop.payloads(2)).toEqual([1, 4]);
+      expect(proxy.connections()).toBe(0);
     });
 
     test('sets a message over the limit aside, logs it, and goes on', async () => {

@@ -12,7 +12,7 @@ export class SearchIndex {
 }
 
 @Module({
-  imports: [DeliveriesModule.forRoot({ connection: process.env.DATABASE_URL, handlers: { subscribe: true } })],
+  imports: [DeliveriesModule.forRoot({ connection: process.env.DATABASE_URL })],
   providers: [SearchIndex],
 })
 export class WorkerModule {}

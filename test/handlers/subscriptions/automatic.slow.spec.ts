@@ -278,11 +278,11 @@ describe('no subscription is left by', () => {
     expect(await subscriptions()).toEqual([]);
   });
 
-  it('a laptop that records beside production, or runs a handler', async () => {
+  it('a laptop that records beside production, or has a handler', async () => {
     const [worker, api] = [await deploy('worker', [crm]), await deploy('api')];
     const [script, draft] = [
       await fixture.start('script'),
-      await fixture.start('worker', [handlerOf(orderRefunded, { name: 'draft' })]),
+      await fixture.start('worker', [handlerOf(orderRefunded, { name: 'draft' })], { run: [] }),
     ];
     await record(script, paid('1'));
     await report(script, draft);

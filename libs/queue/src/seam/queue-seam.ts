@@ -77,6 +77,11 @@ export class QueueSeam {
     this.attempts = new AttemptSeam(queue.schema, reactions, this.queryForSend.bind(this));
   }
 
+  /** Tells whether the tables are production's while this process is not. */
+  get environment(): Queue['environment'] {
+    return this.queue.environment;
+  }
+
   /** Finds and decrypts queued emails. Undefined unless this process has the keys of `EmailQueue`. */
   get queuedEmails(): QueuedEmailAccess | undefined {
     return this.queue.queuedEmails;

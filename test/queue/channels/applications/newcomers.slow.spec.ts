@@ -36,9 +36,7 @@ describe('a new environment with its own schema', () => {
   it('is refused before it records, leaves no report, and is refused again while production is down', async () => {
     const production = await deploy([crm, Letters]);
     await expect(deploy([crm, Seed], staging)).rejects.toThrow(DeliveriesOptionsError);
-    await expect(deploy([Letters], { ...staging, env: 'staging' })).rejects.toThrow(
-      /"public".*"staging".*channel "letters".*option schema/,
-    );
+    await expect(deploy([Letters], staging)).rejects.toThrow(/"public".*"staging".*channel "letters".*option schema/);
     await production.close();
     await fixture.advance('23h');
     await expect(deploy([crm], { ...staging, application: 'worker' })).rejects.toThrow(/handler "crm"/);
@@ -106,7 +104,10 @@ describe('a new environment with its own schema', () => {
   it('never keeps production from starting if it came first from outside production', async () => {
     await deploy([crm], { ...staging, env: 'staging' });
     await deploy([crm]);
-    expect(fixture.log).toEqual([expect.stringMatching(/"staging".*"public".*handler "crm".*option schema/)]);
+    expect(fixture.log).toEqual([
+      expect.stringMatching(/"staging".*"public".*handler "crm".*option schema/),
+      expect.stringContaining('sends without NODE_ENV=production'),
+    ]);
   });
 
   it('is no newcomer once it has reported, so a handler can move to it', async () => {
@@ -125,7 +126,7 @@ describe('a new application with its own sender', () => {
     await expect(sending('blog', 'hello@blog.example')).rejects.toThrow(refusal);
     await expect(sending('blog', 'hello@blog.example', { run: [] })).rejects.toThrow(refusal);
     await shop.close();
-    await expect(sending('blog', 'hello@blog.example', { env: 'none' })).rejects.toThrow(refusal);
+    await expect(sending('blog', 'hello@blog.example', { env: 'none', run: [] })).rejects.toThrow(refusal);
     expect(await reports()).toHaveLength(1);
   });
 

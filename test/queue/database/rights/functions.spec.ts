@@ -46,6 +46,7 @@ const writingCalls: Record<string, string> = {
   record_subject: `'', '${eventId}', '${deliveryId}', 'subject', 'order:1'`,
   report_application: `'${processId}'`,
   report_email_sender: `'${processId}', 'shop@example.com'`,
+  report_environment: 'true',
   report_event_retention: `'${processId}', 1000`,
   report_off_schedules: `'${processId}', '[{"name": "nightly"}]'`,
   report_process: `'${report(randomUUID())}'`,
@@ -54,6 +55,7 @@ const writingCalls: Record<string, string> = {
   review_subscriptions: `'${processId}'`,
   save_backfill: `'handlers', '{"crm (order_paid)"}', NULL`,
   save_schedules: `'${schedule('hourly')}', 'shop'`,
+  set_environment: `'development'`,
   take_seat: `'crm', 1, '${deliveryId}', gen_random_uuid(), '{}'`,
   unsubscribe_handler: `'crm'`,
   webhook_order_at_commit: `'{${deliveryId}}'`,
@@ -67,8 +69,10 @@ const onlyForSenders = [
   'note_purge',
   'purge_repeats',
   'record_repeats',
+  'report_environment',
   'save_backfill',
   'save_schedules',
+  'set_environment',
   'take_seat',
   'unsubscribe_handler',
 ];
@@ -171,7 +175,9 @@ describe('the functions that run with the rights of their owner', () => {
 
   // The application switches roles in its transactions, but our own connections keep the role of the login.
   it('store the reports of a login that may record only after SET ROLE', async () => {
-    const reports = Object.keys(writingCalls).filter((name) => /^(report_|review_|note_backlogs)/.test(name));
+    const reports = Object.keys(writingCalls).filter(
+      (name) => /^(report_|review_|note_backlogs)/.test(name) && !onlyForSenders.includes(name),
+    );
     expect(await functionsThatWrite(`SET SESSION AUTHORIZATION ${gateway}`)).toEqual(reports);
   });
 

@@ -151,6 +151,7 @@ function describeSingleEntry(view: View, { type, actor, deliveryId, payload }: A
   if (['events_replayed', 'replay_stopped', 'handler_unsubscribed'].includes(type)) {
     return describeHandlerEntry(view, type, Object(payload));
   }
+  if (type === 'environment_set') return html`Set the tables to ${Object(payload).environment}`;
   if (type === 'handler_run_now') return link(view, messageHref(deliveryId!), `Ran ${Object(payload).handler} now`);
   // A customer can cancel a message only by skipping it.
   const actionText =

@@ -12,6 +12,7 @@ import { headSql, inEachIndex, pendingIndexes } from '../../core/delivery/states
 import { isPaused } from '../pause/channel-pauses';
 import { laneHeld } from '../pause/lane-holds.sql';
 import { NamedSql } from '../../database/connections/named-sql';
+import type { EnvironmentName } from '../../database/environment';
 
 /** How many processes are compared, latest report first. Serverless applications start many processes a day. */
 const maxComparedProcesses = 500;
@@ -93,21 +94,22 @@ WITH process AS MATERIALIZED (
    WHERE (d.channel, d.destination) NOT IN (SELECT * FROM attended)
    GROUP BY d.channel, d.destination
 )
-SELECT ${epochSecondsSql('now()')} AS now,
+SELECT ${epochSecondsSql('now()')} AS now, ${schema}.stored_environment() AS environment,
        (SELECT coalesce(json_agg(p), '[]')
           FROM (SELECT application, application_schema AS schema, is_production AS "isProduction", channels, build,
-                       recorded, email_sender AS "emailSender",
+                       recorded, email_sender AS "emailSender", may_send AS "maySend",
                        ${epochSecondsSql('started_at')} AS "startedAt", ${epochSecondsSql('seen_at')} AS "seenAt",
                        live_until > now() AS "isLive"
                   FROM process ORDER BY started_at) p) AS processes,
        (SELECT coalesce(json_object_agg(build, handlers), '{}')
           FROM (SELECT DISTINCT ON (build) build, handlers FROM process) p) AS builds,
        (SELECT coalesce(json_agg(h), '[]')
-          FROM (SELECT channel, destination, ${epochSecondsSql('missed_since')} AS "missedSince"
+          FROM (SELECT channel, destination, type, ${epochSecondsSql('missed_since')} AS "missedSince",
+                       ${epochSecondsSql('started_at')} AS "startedAt"
                   FROM ${schema}.delivery_handlers WHERE subscribed) h) AS subscribed,
        (SELECT coalesce(json_agg(h), '[]')
           FROM (SELECT channel, destination, applications, settings->'subscribe' AS subscribe,
-                       settings->'isProduction' AS "isProduction"
+                       settings->'isProduction' AS "isProduction", ${epochSecondsSql('started_at')} AS "startedAt"
                   FROM ${schema}.delivery_handlers WHERE NOT subscribed) h) AS unsubscribed,
        (SELECT coalesce(json_agg(h), '[]')
           FROM (SELECT channel, destination FROM ${schema}.delivery_handlers
@@ -156,6 +158,23 @@ export interface UnsubscribedHandler extends HandlerDestination {
   /** The option `handlers.subscribe` of the processes that run it. Null for those of the last release. */
   readonly subscribe: boolean | 'automatic' | null;
   readonly isProduction: boolean | null;
+  /** When the handler first ran, or its last subscription ended. This outlasts the reports of its processes. */
+  readonly startedAt: number;
+}
+
+/** A handler with a subscription. */
+interface SubscribedHandler extends HandlerDestination, Pick<UnsubscribedHandler, 'startedAt'> {
+  readonly type: string;
+  /** From when the subscription covers earlier events. */
+  readonly missedSince: number | null;
+}
+
+/** When a process first and last recorded an event type, in seconds after its start. */
+interface RecordedType {
+  readonly first: number;
+  readonly last: number;
+  /** The channels of the process, if no event of the type has caused a delivery there. */
+  readonly ignoredBy?: readonly string[];
 }
 
 /** A row of `delivery_processes`: what a process last reported about itself. Times are in seconds since 1970. */
@@ -166,12 +185,13 @@ export interface ReportedProcess {
   readonly isProduction: boolean;
   /** The default sender of its queued emails, if it has one. */
   readonly emailSender: string | null;
+  /** False if its role can only record. */
+  readonly maySend: boolean;
   /** The channels that the process sends. */
   readonly channels: readonly string[];
   /** A hash of the process's handlers, which replicas share. It is their key in `MismatchFacts.builds`. */
   readonly build: string;
-  /** When the process first and last recorded each event type, in seconds after its start. */
-  readonly recorded: Readonly<Record<string, { readonly first: number; readonly last: number }>>;
+  readonly recorded: Readonly<Record<string, RecordedType>>;
   readonly startedAt: number;
   /** When the process last reported. */
   readonly seenAt: number;
@@ -184,12 +204,13 @@ export interface ReportedProcess {
  */
 export interface MismatchFacts {
   readonly now: number;
+  /** Whose tables these are. Null if that is undecided. */
+  readonly environment: EnvironmentName | null;
   /** The reported processes, in the order of their starts. */
   readonly processes: readonly ReportedProcess[];
   /** The handlers of each build, by `ReportedProcess.build`. */
   readonly builds: Readonly<Record<string, readonly ReportedHandler[]>>;
-  /** The handlers that have a subscription, and from when it covers earlier events. */
-  readonly subscribed: readonly (HandlerDestination & { readonly missedSince: number | null })[];
+  readonly subscribed: readonly SubscribedHandler[];
   readonly unsubscribed: readonly UnsubscribedHandler[];
   /** The handlers with `latestOnly`. */
   readonly latestOnly: readonly HandlerDestination[];

@@ -2,7 +2,9 @@
 //   appears if a handler without `latestOnly` left the API before its worker subscribed. After a subscription, it stays
 //   until a replay has covered the missed events, except with `latestOnly`. If the recording process has ended, the
 //   replay alone ends it.
-// - Two environments: Live processes with different schemas for their own tables run the same handler or channel.
+// - A channel misses events: An application lacks its class, and records events that cause no delivery at all.
+// - Two environments: Live processes with different schemas for their own tables run the same handler or channel, or
+//   processes with and without `NODE_ENV=production` both send.
 // - A handler seems to replace another: Within one application, a name has taken the place of another for the same
 //   event, and the abandoned name still has a subscription or pending deliveries. It ends a day after the last process
 //   with that name has stopped.
@@ -20,13 +22,14 @@ import {
 } from './mismatches.sql';
 import { queuedEmailHandler } from '../../core/built-in-channels/email-rows';
 import type { SqlRunner } from '../../database/connections/named-sql';
+import { findMissingChannels, type MissingChannel } from './missing-channels';
 import { findRenames, type Rename } from './renames';
 
 /** A way in which the applications on one database don't fit together. */
 export interface Mismatch {
   /**
    * - `missed_events`: processes record events without a handler that others run and that doesn't subscribe by itself, or
-   *   did so until it subscribed
+   *   did so until it subscribed; or they record events without a channel class that others send
    * - `shared_tables`: two environments take each other's deliveries, or two applications each other's queued emails
    * - `missing_handler`: deliveries wait for a handler that no live process has
    * - `renamed_handler`: another name has taken the place of a handler that still has a subscription or deliveries
@@ -54,6 +57,7 @@ export const deploymentOverlapSeconds = 15 * 60;
 export const mayReadProcesses = (schema: string): string =>
   ['delivery_processes', 'delivery_handlers', 'deliveries', 'delivery_pauses', 'delivery_lanes', 'delivery_replays']
     .map((table) => `has_table_privilege('${schema}.${table}', 'SELECT')`)
+    .concat(`has_function_privilege('${schema}.stored_environment()', 'EXECUTE')`)
     .join(' AND ');
 
 /**
@@ -91,7 +95,9 @@ export async function findMismatches(run: SqlRunner, schema: string): Promise<Mi
   return [
     ...findSharedTables(facts, schema),
     ...findSharedEmails(facts, schema),
+    ...findMixedEnvironments(facts),
     ...misses,
+    ...findMissingChannels(facts, deploymentOverlapSeconds).map(describeMissingChannel),
     ...renames,
     ...findMissingHandlers(facts),
   ];
@@ -152,22 +158,20 @@ function subscribesFor(
   { application, isProduction }: ReportedProcess,
   stored: UnsubscribedHandler | undefined,
   withHandler: readonly ReportedProcess[],
-  hasProduction: boolean,
+  onlyProduction: boolean,
 ): boolean {
   if (stored?.subscribe !== 'automatic' || stored.applications.includes(application)) return false;
-  const hasHadHandler = withHandler.some(
-    (other) => other.application === application && other.isProduction === isProduction,
-  );
-  return !hasHadHandler && stored.isProduction === hasProduction && isProduction === hasProduction;
+  const counts = (isInProduction: boolean | null): boolean => isInProduction === true || !onlyProduction;
+  const hasHadHandler = withHandler.some((other) => other.application === application && counts(other.isProduction));
+  return !hasHadHandler && counts(stored.isProduction) && counts(isProduction);
 }
 
 /**
  * Finds the running handlers that miss the events of processes without their code, and that no automatic subscription
- * helps. Those processes belong to an application that has had the handler, or only one side is in production.
+ * helps. Those processes belong to an application that has had the handler, or are outside production on its tables.
  */
 function findMissedEvents(facts: MismatchFacts): MissedEvents[] {
   const { now, processes, builds, subscribed, latestOnly, timed } = facts;
-  const hasProduction = processes.some(({ isProduction }) => isProduction);
   const storedByKey = new Map(facts.unsubscribed.map((stored) => [destinationKey(stored), stored]));
   const keysByBuild = new Map(
     Object.entries(builds).map(([build, handlers]) => [build, new Set(handlers.map(destinationKey))]),
@@ -183,7 +187,8 @@ function findMissedEvents(facts: MismatchFacts): MissedEvents[] {
     const hasHandler = ({ build }: ReportedProcess): boolean => keysByBuild.get(build)?.has(key) === true;
     const withHandler = processes.filter(hasHandler);
     const withoutHandler = processes.filter(
-      (process) => !hasHandler(process) && !subscribesFor(process, stored, withHandler, hasProduction),
+      (process) =>
+        !hasHandler(process) && !subscribesFor(process, stored, withHandler, facts.environment === 'production'),
     );
     const handlerApplications = withHandler.filter(({ isLive }) => isLive).map(({ application }) => application);
     const applications = new Set(withoutHandler.map(({ application }) => application));
@@ -194,9 +199,10 @@ function findMissedEvents(facts: MismatchFacts): MissedEvents[] {
       const warnsAtOnce =
         !handlerApplications.includes(application) && !recorders.some(({ isProduction }) => isProduction);
       if (!period || (!warnsAtOnce && now - period.first < deploymentOverlapSeconds)) return [];
+      const handledSince = Math.min(withHandler[0]!.startedAt, stored?.startedAt ?? Infinity);
       const repair = latestOnly.some((other) => destinationKey(other) === key)
         ? "record the newest event of each key again, because a handler with latestOnly can't be replayed"
-        : `give it the missed events with ${replayAdvice(handler, withHandler[0]!.startedAt, timed)}`;
+        : `give it the missed events with ${replayAdvice(handler, handledSince, timed)}`;
       return [
         { period, mismatch: describeMissedEvents(handler, handlerApplications[0]!, application, period.first, repair) },
       ];
@@ -230,6 +236,24 @@ function findMissedPeriod(
   return { handler, first: Math.max(handledSince, Math.min(...starts)), last: Math.max(...ends) };
 }
 
+/** Ends the sentence about events that the application `recorder` records without some code of the application `home`. */
+const describeRecorder = (home: string, recorder: string): string =>
+  home === recorder
+    ? 'its other processes record, because they lack its code. Applications with the same package name and entry ' +
+      'script count as one, so this looks like a deployment that has not ended.'
+    : `${quoteName(recorder)} records, because that application lacks its code.`;
+
+const describeMissingChannel = ({ channel, home, recorder, type, since }: MissingChannel): Mismatch => ({
+  kind: 'missed_events',
+  key: `channel:${channel} ${recorder}`,
+  problem: `Channel ${quoteName(channel)} of ${quoteName(home)} does not get the events ${quoteName(type)} that ${describeRecorder(home, recorder)}`,
+  action:
+    "Import its module where the events are recorded, with run: [] if that process shouldn't send. Then record the " +
+    "missed events again, because a channel can't be replayed.",
+  since: epochSecondsToDate(since),
+  channel,
+});
+
 /** Builds the mismatch for a handler of the application `home` that doesn't get the events that `recorder` records. */
 const describeMissedEvents = (
   { channel, name, destination, type }: ReportedHandler,
@@ -242,7 +266,7 @@ const describeMissedEvents = (
   key: `missed:${channel} ${destination} ${recorder}`,
   problem:
     `Handler ${quoteName(name)} of ${quoteName(home)} does not get the events ${quoteName(type)} that ` +
-    `${home === recorder ? 'its other processes record, because they lack' : `${quoteName(recorder)} records, because that application lacks`} its code.`,
+    describeRecorder(home, recorder),
   action:
     'Set handlers: { subscribe: true } where the handler runs, or import its module where the events are recorded. ' +
     `Then ${repair}.`,
@@ -257,7 +281,7 @@ const describeMissedEvents = (
  * subscription began.
  */
 interface SubscriptionGap extends MissedPeriod {
-  /** When the handler first ran, as far as the reports show, in seconds since 1970. */
+  /** When the first process with the handler started, as far as the reports show, in seconds since 1970. */
   readonly handledSince: number;
 }
 
@@ -316,19 +340,22 @@ function findGap(
 }
 
 /** Builds the mismatch for a subscribed handler that may still lack events from before its subscription. */
-const describeSubscriptionGap = (
+function describeSubscriptionGap(
   { handler, handledSince, first }: SubscriptionGap,
-  { timed }: MismatchFacts,
-): Mismatch => ({
-  kind: 'missed_events',
-  key: `gap:${destinationKey(handler)}`,
-  problem: `Handler ${quoteName(handler.name)} has subscribed, but may still lack events ${quoteName(handler.type)} that were recorded before that.`,
-  action: `Give it those with ${replayAdvice(handler, handledSince, timed)}. If it ran before that time, choose an earlier one.`,
-  since: epochSecondsToDate(first),
-  channel: handler.channel,
-  handler: handler.name,
-  destination: handler.destination,
-});
+  { subscribed, timed }: MismatchFacts,
+): Mismatch {
+  const stored = subscribed.find((other) => destinationKey(other) === destinationKey(handler))!;
+  return {
+    kind: 'missed_events',
+    key: `gap:${destinationKey(handler)}`,
+    problem: `Handler ${quoteName(handler.name)} has subscribed, but may still lack events ${quoteName(handler.type)} that were recorded before that.`,
+    action: `Give it those with ${replayAdvice(handler, Math.min(handledSince, stored.startedAt), timed)}.`,
+    since: epochSecondsToDate(first),
+    channel: handler.channel,
+    handler: handler.name,
+    destination: handler.destination,
+  };
+}
 
 /** Builds the mismatch for a handler that seems to have been renamed, with advice on keeping either name. */
 function describeRename({
@@ -394,6 +421,25 @@ function findSharedTables({ processes, builds }: MismatchFacts, tables: string):
     }
   }
   return [...found.values()];
+}
+
+/** Finds live processes that send with and without `NODE_ENV=production`, which keeps the tables from being marked. */
+function findMixedEnvironments({ environment, processes }: MismatchFacts): Mismatch[] {
+  const senders = processes.filter(({ isLive, maySend, channels }) => isLive && maySend && channels.length > 0);
+  const inside = senders.find(({ isProduction }) => isProduction);
+  const outside = senders.find(({ isProduction }) => !isProduction);
+  if (!inside || !outside || environment === 'development') return [];
+  return [
+    {
+      kind: 'shared_tables',
+      key: 'environments',
+      problem: `${quoteName(outside.application)} sends without NODE_ENV=production, and ${quoteName(inside.application)} sends with it.`,
+      action:
+        'Set that variable for every process of production, and give other environments their own database. ' +
+        '"npx nest-deliveries processes" lists their hosts.',
+      since: epochSecondsToDate(Math.max(inside.startedAt, outside.startedAt)),
+    },
+  ];
 }
 
 /**

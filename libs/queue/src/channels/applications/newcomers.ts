@@ -1,6 +1,13 @@
+// A newcomer is an application and schema that have never started, or never sent. It is refused if it adds a conflict
+// with the reports of the last day. The table `delivery_applications` remembers the others. The check runs before the
+// application's hooks, so that nothing is recorded. It runs again with the first report, under a lock, so that only one
+// of two simultaneous newcomers starts. A running process is never refused.
 import { queuedEmailHandler } from '../../core/built-in-channels/email-rows';
 import { DeliveriesOptionsError } from '../../core/errors';
 import { NamedSql, type SqlRunner } from '../../database/connections/named-sql';
+import { onlyRow } from '../../database/connections/only-row';
+import { environmentCommand, type EnvironmentName } from '../../database/environment';
+import type { Queue } from '../../database/queue';
 import { describeWork, readWorkloads, type Workload } from './workloads';
 
 /** SQL condition: the report `p` is from the last day. Older ones stay until the next report deletes them. */
@@ -23,16 +30,22 @@ SELECT was_worker IS NULL AS "isFirstStart" FROM ${schema}.was_worker($applicati
  * checked at their first start, and their work again when they first send. So a restart is never refused, and a web
  * server doesn't admit the worker with the same entry script.
  *
- * Two newcomers take turns, so store the report in the same transaction.
+ * Two newcomers take turns, so store the report in the same transaction. A role that can't read the reports isn't
+ * checked, which `doctor` reports.
  *
  * @throws DeliveriesOptionsError
  */
 export async function refuseConflictingNewcomer(
   run: SqlRunner,
-  schema: string,
+  { schema, options }: Queue,
   own: Workload,
   drains: boolean,
 ): Promise<void> {
+  const rights = await run(
+    `SELECT WHERE has_function_privilege('${schema}.was_worker(text, text)', 'EXECUTE')
+              AND has_table_privilege('${schema}.delivery_processes', 'SELECT')`,
+  );
+  if (rights.length === 0) return;
   const [newcomer]: { isFirstStart: boolean }[] = await run(newcomerSql, {
     application: own.application,
     schema: own.schema,
@@ -45,8 +58,13 @@ export async function refuseConflictingNewcomer(
     ? (findSharedWork(own, others, schema) ?? findSharedEmails(own, others, schema))
     : findSharedWork(own, drains ? others : others.map((other) => withoutMovableHandlers(other, own)), schema);
   if (conflict === undefined) return;
+  // The command must leave the tables what they are.
+  const { stored } = onlyRow(
+    await run<{ stored: EnvironmentName | null }>(`SELECT ${schema}.stored_environment() AS stored`),
+  );
+  const command = environmentCommand(stored ?? (own.isProduction ? 'production' : 'development'), options.schema);
   throw new DeliveriesOptionsError(
-    `${conflict} If the other one is gone, see docs/handlers/several-applications.md#when-a-start-is-refused.`,
+    `${conflict} If this process replaces the other one, stop that, and run ${command}.`,
   );
 }
 

@@ -20,7 +20,7 @@ import { requireRights } from '../../database/rights/required-rights';
 import { WakeUps } from '../../database/wake-up/wake-ups';
 import { describeInterruptedWork } from './interrupted-work';
 import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
-import { type Entry, PeerCheck } from './peer-check';
+import { refuseConflictingNewcomer } from './newcomers';
 import type { Workload } from './workloads';
 import { Retentions } from './retentions';
 import { sendingRights } from './sending-rights';
@@ -51,6 +51,9 @@ const changeReportDelayMs = 1_000;
  */
 const maxTrackedEventTypes = 500;
 
+/** How long recording waits for the report of an event type that another application may need, in ms. */
+const recordedTypeTimeoutMs = 2_000;
+
 /** How many characters of a sender `delivery_processes` keeps. */
 const maxSenderLength = 400;
 
@@ -68,7 +71,10 @@ interface ReportOptions {
   readonly extraWork?: (run: SqlRunner) => Promise<unknown>;
 }
 
-/** Why a report was not accepted, if it was that of a newcomer. */
+/** What a process is about to do for the first time. */
+type Entry = 'start' | 'drain';
+
+/** Why a report was not accepted, if it was that of a newcomer or of a barred process. */
 type Refusal = DeliveriesOptionsError | undefined;
 
 /**
@@ -92,7 +98,8 @@ SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may
 
 /**
  * Sends this process's heartbeat to `delivery_processes`, with what it runs and records, and logs mismatches with other
- * applications. Only a missing right or the refusal of a newcomer stops the process, and a failed report doesn't.
+ * applications. A missing right, production's mark or the refusal of a newcomer stops the start, but a failed report
+ * doesn't.
  */
 @Injectable()
 export class ProcessReports implements BeforeApplicationShutdown {
@@ -106,10 +113,6 @@ export class ProcessReports implements BeforeApplicationShutdown {
   readonly application = thisApplication();
   /** The id of this process in `delivery_processes`. */
   readonly id = randomUUID();
-  private readonly hasProductionEnv = process.env.NODE_ENV === 'production';
-  private readonly peers: PeerCheck;
-  /** Whether the process runs tests with the testing kit. It is then no production, and reports no sender. */
-  inTests = false;
   /** Whether a report of this process is stored. */
   private hasReported = false;
   /** Whether a drain of this process has passed the comparison with other processes. */
@@ -124,6 +127,8 @@ export class ProcessReports implements BeforeApplicationShutdown {
   private overdueAt = Infinity;
   /** When this process last recorded each event type, by `performance.now()`. */
   private readonly lastRecordedAt = new Map<string, number>();
+  /** The reports that recording has waited for, by event type or by the destination of a handler. */
+  private readonly awaitedReports = new Map<string, Promise<unknown>>();
   /** The channels that this process has drained. Reports list them as sent, even without workers. */
   private readonly drainedChannels = new Set<string>();
   /** The end of the chain of reports, which the next report waits for. */
@@ -153,16 +158,11 @@ export class ProcessReports implements BeforeApplicationShutdown {
   ) {
     this.intervalMs = Math.max(reportIntervalMs, queue.options.pollInterval);
     handlers.onChange = () => this.reportWithin(changeReportDelayMs);
-    this.peers = new PeerCheck(queue.schema, channels, handlers);
     // A command doesn't report, unless it drains.
     if (queue.options.passive) return;
     // This comes first, so that a newcomer is refused before anything is written.
-    queue.start.checks.unshift(() => this.admit('start', this.sentChannels()));
+    queue.start.checks.unshift(() => this.admit('start', this.chosenChannels()));
     queue.start.beforeWork = () => this.reportStart();
-  }
-
-  private get isProduction(): boolean {
-    return this.hasProductionEnv && !this.inTests;
   }
 
   /** Time since the start of this process, in ms. */
@@ -170,27 +170,50 @@ export class ProcessReports implements BeforeApplicationShutdown {
     return performance.now() - this.startedAt;
   }
 
+  /** Whether this process has workers, or has drained. */
+  get sends(): boolean {
+    return this.sentChannels().length > 0;
+  }
+
   /**
-   * Checks that this process may begin to send these channels. The testing kit starts no workers by default.
+   * Checks that this process may begin to send these channels. The testing kit starts no workers by default, and has
+   * its own error for production's tables.
    *
-   * @throws DeliveriesOptionsError for a role that lacks a right, and for a newcomer that would share its work
+   * @throws DeliveriesOptionsError on production's tables, for a role that lacks a right, and for a newcomer that would
+   *   share its work
    */
   private admit(entry: Entry | undefined, channels: readonly Channel[]): Promise<void> {
+    const { environment, options } = this.queue;
     return this.database.read(async (run) => {
-      if (channels.length > 0 && !(entry === 'start' && this.inTests)) {
-        await requireRights(run, this.queue.options.schema, sendingRights(this.queue, channels, this.handlers.local));
+      await environment.read(run);
+      if (channels.length > 0 && !(entry === 'start' && environment.inTests)) {
+        this.refuseIfBarred(entry === 'start' ? 'workers' : 'request');
+        await requireRights(run, options.schema, sendingRights(this.queue, channels, this.handlers.local));
       }
-      if (entry) await this.peers.compare(run, this.workload(channels.map(({ name }) => name)), entry);
+      if (!entry || (environment.isBarred && environment.inTests)) return;
+      const added = entry === 'drain' ? channels.map(({ name }) => name) : [];
+      await refuseConflictingNewcomer(run, this.queue, this.workload(added), entry === 'drain');
     });
+  }
+
+  /**
+   * Refuses to start workers, or to send on request, on production's tables. With `run: []`, a barred process also goes
+   * without the workers of channels that were opened at run time, so that the cure in the error always works.
+   *
+   * @throws DeliveriesOptionsError
+   */
+  refuseIfBarred(work: 'workers' | 'request'): void {
+    const { environment, options } = this.queue;
+    if (environment.isBarred && (work === 'request' || options.run?.length !== 0)) throw environment.refusal(work);
   }
 
   /**
    * Sends the report of the start, before the workers begin.
    *
-   * @throws DeliveriesOptionsError for a newcomer that would share its work
+   * @throws DeliveriesOptionsError on production's tables, and for a newcomer that would share its work
    */
   private async reportStart(): Promise<void> {
-    const sends = this.sentChannels().length > 0;
+    const { sends } = this;
     const refusal = await this.queueReport({ findsMismatches: sends, isStart: true });
     if (refusal) throw refusal;
     if (sends && this.isInBackground) this.loop.wake(hooksRecheckDelayMs);
@@ -222,8 +245,8 @@ export class ProcessReports implements BeforeApplicationShutdown {
    * Reports that this process drains these channels. It then counts as running them for an hour, even after it has
    * stopped.
    *
-   * @throws DeliveriesOptionsError for a missing right, and for a newcomer that would share its work; the driver's
-   *   error
+   * @throws DeliveriesOptionsError on production's tables, for a missing right, and for a newcomer that would share its
+   *   work; the driver's error
    */
   async reportDrain(channels: readonly string[]): Promise<void> {
     const isFirstDrain = !this.hasDrained;
@@ -231,13 +254,29 @@ export class ProcessReports implements BeforeApplicationShutdown {
     const isNew = ({ name }: Channel): boolean => channels.includes(name) && !this.drainedChannels.has(name);
     const added = this.channels.all().filter(isNew);
     if (isFirstDrain || added.length > 0) await this.admit(isFirstDrain ? 'drain' : undefined, added);
+    await this.reportSending(channels, isFirstDrain);
+    this.hasDrained = true;
+  }
+
+  /**
+   * Reports the first time that this process sends a single delivery of a channel on request.
+   *
+   * @throws DeliveriesOptionsError on production's tables
+   */
+  async reportSendByHand(channel: string): Promise<void> {
+    if (!this.drainedChannels.has(channel) || this.queue.environment.isBarred) await this.reportSending([channel]);
+  }
+
+  /** Reports that this process sends these channels without permanent workers, and throws if it may not. */
+  private async reportSending(channels: readonly string[], isFirstDrain = false): Promise<void> {
     for (const channel of channels) this.drainedChannels.add(channel);
     const refusal = await this.queueReport({ drains: true, isFirstDrain });
     if (refusal) {
       this.drainedChannels.clear();
       throw refusal;
     }
-    this.hasDrained = true;
+    // The report may have failed.
+    this.refuseIfBarred('request');
   }
 
   /**
@@ -275,6 +314,33 @@ export class ProcessReports implements BeforeApplicationShutdown {
     return events.flatMap(({ type }) => this.handlers.incomingFor(type));
   }
 
+  /**
+   * Waits for a report if a handler of another application may need these recorded events. That report subscribes the
+   * handler, and a job may exit before a timer sends it.
+   */
+  awaitReportForHandlers(events: readonly { readonly type: string }[]): Promise<unknown> | undefined {
+    return this.awaitReportOnce(events.flatMap(({ type }) => this.handlers.unsubscribedElsewhere(type)));
+  }
+
+  /**
+   * Waits for a report of recorded types that caused no delivery, because their handler may be newer than the last
+   * report. Don't call it in a transaction, which may hold the only connection of the database.
+   */
+  awaitReportOfUnwanted(types: readonly string[]): Promise<unknown> | undefined {
+    return this.awaitReportOnce(types.filter((type) => this.lastRecordedAt.has(type)));
+  }
+
+  /** Sends one report for the keys that are new, and waits for the reports of all keys. Never rejects. */
+  private awaitReportOnce(keys: readonly string[]): Promise<unknown> | undefined {
+    if (keys.length === 0 || this.loop.isStopped || !this.queue.start.hasTables) return undefined;
+    const newKeys = keys.filter((key) => !this.awaitedReports.has(key));
+    if (newKeys.length > 0) {
+      const report = withTimeout(recordedTypeTimeoutMs, this.queueReport());
+      for (const key of newKeys) this.awaitedReports.set(key, report);
+    }
+    return Promise.all(keys.map((key) => this.awaitedReports.get(key)!));
+  }
+
   /** Makes the next report due in at most `ms`. */
   private reportWithin(ms: number): void {
     this.overdueAt = Math.min(this.overdueAt, performance.now() + ms);
@@ -308,7 +374,12 @@ export class ProcessReports implements BeforeApplicationShutdown {
     this.hadShutdownHooks = hasShutdownHooks();
     try {
       await this.database.transaction(async (run) => {
-        await this.peers.compare(run, this.workload(), isFirstDrain ? 'drain' : this.pendingStart());
+        await this.queue.environment.report(run, this.sends);
+        if (drains || (isStart && this.chosenChannels().length > 0))
+          this.refuseIfBarred(drains ? 'request' : 'workers');
+        if (isFirstDrain || this.isStarting) {
+          await refuseConflictingNewcomer(run, this.queue, this.workload(), isFirstDrain);
+        }
         await this.storeReport(run, this.buildReport(since, drains), { findsMismatches, isStart });
         await extraWork?.(run);
       }, statementTimeoutMs);
@@ -316,10 +387,13 @@ export class ProcessReports implements BeforeApplicationShutdown {
       this.hasReported = true;
       const { backfills } = this.handlers;
       if (backfills.length > 0) this.wakeUps.committed(backfills);
-      // A standby must end soon after production has, also with rare polls.
-      this.reportWithin(overdueFactor * (this.handlers.standby.isActive ? reportIntervalMs : this.intervalMs));
+      this.reportWithin(overdueFactor * this.intervalMs);
     } catch (error) {
-      if (error instanceof DeliveriesOptionsError) return error;
+      if (error instanceof DeliveriesOptionsError) {
+        // The next report must repeat what this one would have stored.
+        this.reportedAt = since;
+        return error;
+      }
       // An outage needs no warning here, because claims report it.
       if (!this.isFailing && !isOutage(error) && !this.loop.isStopped) this.warnOfFailure(error);
       this.reportWithin(this.isFailing ? this.intervalMs : retryDelayMs);
@@ -328,9 +402,9 @@ export class ProcessReports implements BeforeApplicationShutdown {
     return undefined;
   }
 
-  /** Returns `start` while a newcomer can still be refused. A running process never is, even without a report. */
-  private pendingStart(): Entry | undefined {
-    return this.hasReported || this.queue.start.isComplete ? undefined : 'start';
+  /** Whether a newcomer can still be refused at its start. A running process never is, even without a report. */
+  private get isStarting(): boolean {
+    return !this.hasReported && !this.queue.start.isComplete;
   }
 
   /** Runs the statements of a report, updates the known handlers, and warns of mismatches if asked to. */
@@ -375,6 +449,11 @@ export class ProcessReports implements BeforeApplicationShutdown {
 
   /** Returns the channels for which this process has workers, or that it has drained. */
   private sentChannels(): Channel[] {
+    return this.queue.environment.isBarred ? [] : this.chosenChannels();
+  }
+
+  /** Returns the channels that this process sends unless it is barred. */
+  private chosenChannels(): Channel[] {
     const { options } = this.queue;
     return this.channels
       .all()
@@ -386,17 +465,17 @@ export class ProcessReports implements BeforeApplicationShutdown {
 
   /** Returns the default sender of this process's queued emails, as it is stored. */
   private emailSender(): string | null {
-    const sender = this.inTests ? undefined : this.queue.queuedEmails?.defaultSender;
+    const sender = this.queue.environment.inTests ? undefined : this.queue.queuedEmails?.defaultSender;
     return sender === undefined ? null : Array.from(sender).slice(0, maxSenderLength).join('');
   }
 
-  /** Returns what this process would run if it left nothing to production, and drained these channels too. */
+  /** Returns what this process would run if it drained these channels too. */
   private workload(drained: readonly string[] = []): Workload {
     const channels = [...new Set([...this.sentChannels().map(({ name }) => name), ...drained])];
     return {
       application: this.application.name,
       schema: getApplicationSchema(this.queue),
-      isProduction: this.isProduction,
+      isProduction: this.queue.environment.isProduction,
       emailSender: this.emailSender(),
       channels,
       handlers: this.handlers.local.filter(({ channel, isOff }) => channels.includes(channel) && !isOff),
@@ -412,7 +491,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
     const { application } = this;
     const { options } = this.queue;
     const now = performance.now();
-    const channels = this.workload().channels.filter((name) => !this.handlers.standby.leavesChannel(name));
+    const { channels } = this.workload();
     const handlers = this.handlers.local.flatMap(({ channel, name, sources, ...handler }) => {
       const { transactional, latestOnly, timing, perSecond, globalConcurrency, lateAfter } = handler;
       const channelSettings = this.channels.get(channel)!;
@@ -443,7 +522,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
           isBuiltInEvent,
           ...(type !== null && {
             subscribe: options.handlers?.subscribe ?? 'automatic',
-            isProduction: this.isProduction,
+            isProduction: this.queue.environment.isProduction,
           }),
         },
       }));
@@ -456,13 +535,14 @@ export class ProcessReports implements BeforeApplicationShutdown {
       host: hostname(),
       pid: process.pid,
       schema: getApplicationSchema(this.queue),
-      isProduction: this.isProduction,
+      isProduction: this.queue.environment.isProduction,
       channels,
       handlers,
       // Times are sent as ages, because the clocks of process and database may differ.
       recorded: Object.fromEntries(
         [...this.lastRecordedAt].filter(([, at]) => at >= since).map(([type, at]) => [type, now - at]),
       ),
+      unwanted: this.unwanted.toReport(),
       age: now - this.startedAt,
       livesFor: 3 * this.intervalMs,
       drains,

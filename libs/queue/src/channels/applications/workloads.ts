@@ -1,15 +1,16 @@
 import { handlerChannels, handlersChannel } from '../../core/delivery/handler-rows';
 import type { SqlRunner } from '../../database/connections/named-sql';
-import type { Work } from '../registry/standby';
 
 /** What a process runs, and for which application and environment. Replicas have the same workload. */
-export interface Workload extends Work {
+export interface Workload {
   readonly application: string;
   /** The schema of the application's own tables, if known. */
   readonly schema: string | null;
   readonly isProduction: boolean;
   /** The default sender of its queued emails, if it has one. */
   readonly emailSender: string | null;
+  readonly channels: readonly string[];
+  readonly handlers: readonly { readonly channel: string; readonly name: string }[];
 }
 
 /** Reads the distinct workloads of the reports `p` that match an SQL condition. A role that can't send runs nothing. */
@@ -26,7 +27,7 @@ SELECT application, application_schema AS schema, is_production AS "isProduction
 }
 
 /** Names each piece of work, such as `handler "crm"`. A channel of handlers is shared, so only its handlers count. */
-export const describeWork = ({ channels, handlers }: Work): string[] => [
+export const describeWork = ({ channels, handlers }: Workload): string[] => [
   ...handlers.map(({ channel, name }) => `${channel === handlersChannel ? '' : 'email '}handler "${name}"`),
   ...channels.filter((name) => !handlerChannels.includes(name)).map((name) => `channel "${name}"`),
 ];

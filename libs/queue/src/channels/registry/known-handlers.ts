@@ -13,7 +13,6 @@ import {
 import { Queue } from '../../database/queue';
 import type { Schedule } from '../../core/calendar/schedule';
 import { type Channel, ChannelRegistry } from './channel-registry';
-import { Standby } from './standby';
 
 /** An event type, or a sender of the inbox, that a handler of this process listens to. */
 export interface LocalSource {
@@ -133,13 +132,12 @@ export class KnownHandlers {
   private subscribedHandlers: readonly StoredHandler[] = [];
   /** The incoming deliveries that subscriptions add for one event, by event type. */
   private readonly incomingByType = new Map<string, DueWork[]>();
+  /** The results of {@link unsubscribedElsewhere}, by event type. */
+  private readonly unsubscribedByType = new Map<string, string[]>();
   /** The `maxAge` in ms of the handlers that this process lacks or has switched off, by channel and name. */
   private readonly foreignMaxAges = new Map<string, Map<string, number>>();
   /** The cached results of {@link knownWorkOf}, by channel. */
   private readonly knownWorkByChannel = new Map<string, string>();
-
-  /** The handlers and channels that this process leaves to production. */
-  readonly standby = new Standby();
 
   /** Called when a setting of a handler has changed while the process runs. */
   onChange: (() => void) | undefined;
@@ -188,7 +186,7 @@ export class KnownHandlers {
   /** Whether workers and drains of this process may run the handler. */
   mayRun(channel: string, name: string): boolean {
     const handler = this.find(channel, name);
-    return handler !== undefined && !handler.isOff && !this.standby.leavesHandler(channel, name);
+    return handler !== undefined && !handler.isOff;
   }
 
   /** Returns the handler, if this process has its code. */
@@ -204,15 +202,19 @@ export class KnownHandlers {
 
   /** Replaces the cached handlers of all applications, and rebuilds their subscriptions and age limits. */
   updateStored(stored: readonly StoredHandler[]): void {
-    for (const cache of [this.incomingByType, this.foreignMaxAges, this.knownWorkByChannel]) cache.clear();
+    const caches = [this.incomingByType, this.unsubscribedByType, this.foreignMaxAges, this.knownWorkByChannel];
+    for (const cache of caches) cache.clear();
     this.storedHandlers = stored;
     this.subscribedHandlers = stored.filter((candidate) => candidate.subscribed);
-    for (const { channel, name, type, subscribed, settings } of stored) {
+    for (const { channel, destination, name, type, subscribed, settings } of stored) {
       if (subscribed && type !== null) {
         this.incomingByType.set(type, [
           ...this.incomingFor(type),
           { channel: incomingOf(channel), path: 'ordered', count: 1 },
         ]);
+      }
+      if (!subscribed && type !== null && settings.subscribe === 'automatic' && !this.has(channel, name)) {
+        this.unsubscribedByType.set(type, [...this.unsubscribedElsewhere(type), `${channel} ${destination}`]);
       }
       if (this.mayRun(channel, name)) continue;
       // The processes that run the handler may allow a greater age than the options of this one.
@@ -233,6 +235,11 @@ export class KnownHandlers {
   /** The deliveries that subscriptions add when an event of this type commits. */
   incomingFor(type: string): readonly DueWork[] {
     return this.incomingByType.get(type) ?? [];
+  }
+
+  /** Returns a key for each handler of this event type that this process lacks, and that may subscribe by itself. */
+  unsubscribedElsewhere(type: string): readonly string[] {
+    return this.unsubscribedByType.get(type) ?? [];
   }
 
   /** Whether a handler of any application has subscribed to this event type, or runs and decides that itself. */

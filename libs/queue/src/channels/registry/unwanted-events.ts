@@ -30,6 +30,8 @@ export class UnwantedEvents {
   private readonly logger = new DeliveriesLogger();
   /** The event types that have been checked, so that each is logged at most once. */
   private readonly checkedTypes = new Set<string>();
+  /** The checked types of which no event has caused a delivery yet. */
+  private readonly unwantedTypes = new Set<string>();
   /** The event types that caused no delivery. Those without a subscriber are logged after the next report. */
   private readonly typesToLog: string[] = [];
 
@@ -47,9 +49,18 @@ export class UnwantedEvents {
    */
   checkEvent(type: string, count: number): void {
     this.channels.checkEarlyEvent(type);
+    if (count > 0) this.unwantedTypes.delete(type);
     if (this.checkedTypes.has(type) || this.checkedTypes.size >= maxCheckedEventTypes) return;
     this.checkedTypes.add(type);
-    if (count === 0 && !builtInEventPattern.test(type)) this.typesToLog.push(type);
+    if (count > 0 || builtInEventPattern.test(type)) return;
+    this.unwantedTypes.add(type);
+    this.typesToLog.push(type);
+  }
+
+  /** Returns the event types that have caused no delivery, each with the channels of this process. */
+  toReport(): Record<string, string[]> {
+    const names = this.channels.names();
+    return Object.fromEntries([...this.unwantedTypes].map((type) => [type, names]));
   }
 
   /**

@@ -69,6 +69,7 @@ export function partOf(table: string): Part {
 /** The tables that only `SECURITY DEFINER` functions use, so that no role needs rights on them. */
 export const ownerOnlyTables: readonly string[] = [
   'delivery_applications',
+  'delivery_environment',
   'delivery_purges',
   'delivery_repeats',
   'delivery_retentions',
@@ -107,6 +108,7 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'repeats_of',
     'report_application',
     'report_email_sender',
+    'report_environment',
     'report_event_retention',
     'report_off_schedules',
     'report_process',
@@ -115,6 +117,8 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'review_subscriptions',
     'save_backfill',
     'save_schedules',
+    'set_environment',
+    'stored_environment',
     'stored_handlers',
     'stored_schedules',
     'take_seat',

@@ -100,7 +100,7 @@ export class EventWriter {
     return this.transactions.join(tx, async (entered) => {
       const plan = earlyPlan ?? (await (earlyFanOut ?? this.plan(events, entered.handle)).finish());
       const written = await this.write(entered, plan);
-      return toResult(this.announce(entered, plan, written));
+      return toResult(await this.announce(entered, plan, written));
     });
   }
 
@@ -115,14 +115,17 @@ export class EventWriter {
     const planIn = (tx: TransactionHandle): Promise<RecordPlan> => this.plan(events, tx, row?.eventId).finish();
     const earlyPlan = await this.withoutTransaction.tryFanOut(events, planIn);
 
-    return await this.enterAlone(earlyPlan, row, async (entered) => {
+    const recorded = await this.enterAlone(earlyPlan, row, async (entered) => {
       // The application's option `transaction` may join a transaction that we can't see.
       entered.hasOnlyRecords = !(options.transaction && options.standaloneCalls === 'transaction');
       const plan = earlyPlan ?? (await planIn(entered.handle));
       if (row) return [await this.writeAndAnnounceRow(entered, plan, row)];
       const written = await this.write(entered, plan);
-      return this.announce(entered, plan, written);
+      return await this.announce(entered, plan, written);
     });
+    const unwantedTypes = events.filter((_, index) => recorded[index]!.deliveries.length === 0).map(({ type }) => type);
+    await this.reports.awaitReportOfUnwanted(unwantedTypes);
+    return recorded;
   }
 
   /** Records an event together with its row, in a transaction that has been entered, or else by itself. */
@@ -149,7 +152,7 @@ export class EventWriter {
     const runIn = (entered: CallerTransaction): Promise<string> => this.runInsert(entered, insert.call);
     return this.transactions.call(tx, { shortcut, runIn }, async (answer, entered) => {
       const written = await this.readAnswer(entered, plan, insert, answer);
-      return toResult(this.announce(entered, plan, written));
+      return toResult(await this.announce(entered, plan, written));
     });
   }
 
@@ -237,7 +240,7 @@ export class EventWriter {
   /** Writes an event with its row, and announces it unless the row's dedupe key was taken. */
   private async writeAndAnnounceRow(tx: CallerTransaction, plan: RecordPlan, row: EventRow): Promise<RecordedEvent> {
     const written = row.keyed ? await this.writeKeyedRow(tx, plan, row.keyed) : await this.writeRow(tx, plan, row);
-    return 'eventId' in written ? written : this.announce(tx, plan, written)[0]!;
+    return 'eventId' in written ? written : (await this.announce(tx, plan, written))[0]!;
   }
 
   /** Writes an event's row, the event and its deliveries, with one statement if possible. */
@@ -285,8 +288,9 @@ export class EventWriter {
   // Step 4: announce
 
   /** Makes the commit wake the workers, and builds the caller's result. */
-  private announce(tx: CallerTransaction, plan: RecordPlan, { due, queried }: Written): RecordedEvent[] {
+  private async announce(tx: CallerTransaction, plan: RecordPlan, { due, queried }: Written): Promise<RecordedEvent[]> {
     this.commits.note(tx, [...due, ...this.reports.noteRecorded(plan.events)]);
+    await this.reports.awaitReportForHandlers(plan.events);
     return plan.events.map(({ id }, index) => ({
       eventId: id,
       deliveries: plan.deliveries[index]!.map(({ recorded }) => recorded),

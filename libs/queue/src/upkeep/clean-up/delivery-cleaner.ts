@@ -199,8 +199,8 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
 
   /** Runs each kind of clean-up work until nothing is left of it. Returns false if the pass ended early. */
   private async runAllBatches(tally: CleanUpTally, signal: AbortSignal | undefined): Promise<boolean> {
-    // In a standby, the retention of this process may be shorter than that of production.
-    if (this.loop.isStopped || this.handlers.standby.isActive) return false;
+    // The retention of a process outside production may be shorter than that of production.
+    if (this.loop.isStopped || this.queue.environment.isBarred) return false;
     const steps = cleanUpSteps(await this.readChannelRetentions()).map((step) => this.batchForStep(step, tally));
     const builtInBatches = [...steps, ...this.eventBatches(tally), this.deleteHistory, this.restoreLanes];
     for (const batch of [...builtInBatches, ...(await this.tenantBatches()), ...this.addedBatches]) {

@@ -70,11 +70,7 @@ export class Preparer {
 
   /** Whether this process runs handlers in the channel. */
   serves(channel: string): boolean {
-    return this.handlers.local.some((handler) => handler.channel === channel && this.runs(handler));
-  }
-
-  private runs({ channel, name, isOff }: LocalHandler): boolean {
-    return !isOff && !this.handlers.standby.leavesHandler(channel, name);
+    return this.handlers.local.some((handler) => handler.channel === channel && !handler.isOff);
   }
 
   /**
@@ -103,7 +99,7 @@ export class Preparer {
   /** Runs one step for each handler, so that the backlog of one doesn't delay the others. Never rejects. */
   async round(channels: readonly string[]): Promise<PreparationRound> {
     const round: PreparationRound = { count: 0, hasMore: false, isBusy: false };
-    const handlers = this.handlers.local.filter((handler) => channels.includes(handler.channel) && this.runs(handler));
+    const handlers = this.handlers.local.filter((handler) => channels.includes(handler.channel) && !handler.isOff);
     if (handlers.length === 0 || this.loop.isStopped) return round;
     const check = this.findPendingWork(handlers);
     this.runningChecks.add(check);

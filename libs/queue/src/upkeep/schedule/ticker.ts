@@ -124,19 +124,14 @@ export class Ticker {
     else if (this.hasDueTick) this.loop.wake(Math.max(0, retryIntervalMs - age));
   }
 
-  /** Reads the cursors now, because this process has taken over handlers from production. */
-  resume(): void {
-    if (this.runningSchedules.length > 0) this.loop.wake();
-  }
-
   /**
    * Begins the schedules that have no cursor yet, so that their first tick counts even if no worker runs then. Never
    * rejects.
    */
   async declare(): Promise<void> {
-    const local = this.localSchedules(this.channels.names());
-    const schedules = local.filter((schedule) => !this.isLeftToProduction(schedule));
-    if (schedules.length === 0 || local.length === this.runningSchedules.length || this.queue.options.passive) return;
+    const { environment, options } = this.queue;
+    const schedules = this.localSchedules(this.channels.names());
+    if (schedules.length === this.runningSchedules.length || options.passive || environment.isBarred) return;
     try {
       const [clock] = await this.database.query<DatabaseClock>('deliveries_clock', clockSql, [this.reports.age]);
       const values = [
@@ -164,13 +159,9 @@ export class Ticker {
     return this.runnableSchedules(channels).length > 0;
   }
 
-  /** Returns the schedules in these channels whose handlers this process may run, now or after a standby. */
+  /** Returns the schedules in these channels whose handlers this process may run. */
   private runnableSchedules(channels: readonly string[]): LocalSchedule[] {
     return this.localSchedules(channels).filter(({ channel, name }) => !this.handlers.find(channel, name)!.isOff);
-  }
-
-  private isLeftToProduction({ channel, name }: LocalSchedule): boolean {
-    return this.handlers.standby.leavesHandler(channel, name);
   }
 
   /** Returns all schedules of this process in these channels, including those of handlers that it never runs. */
@@ -204,11 +195,9 @@ export class Ticker {
 
   /** Reads the cursors of the schedules, records their due ticks, and marks those that are off everywhere. */
   private async advance(
-    runnable: readonly LocalSchedule[],
+    schedules: readonly LocalSchedule[],
     watchedSince: Map<LocalSchedule, number>,
   ): Promise<{ untilNext: number; hasMoved: boolean; hasDueTick: boolean }> {
-    const schedules = runnable.filter((schedule) => !this.isLeftToProduction(schedule));
-    for (const schedule of runnable) if (this.isLeftToProduction(schedule)) watchedSince.delete(schedule);
     const { cursors, ...clock } = await this.readCursors(schedules);
     const stored = new Map(cursors.map((cursor) => [scheduleKey(cursor), cursor]));
     await this.skipped.syncWithCursors(cursors);

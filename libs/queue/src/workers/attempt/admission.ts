@@ -2,7 +2,7 @@ import { DeliveriesLogger } from '../../../../options/src';
 import type { Channel } from '../../channels/registry/channel-registry';
 import type { KnownHandlers } from '../../channels/registry/known-handlers';
 import { type StartLimit, tuning, untilExpiryMs } from '../../channels/registry/tuning';
-import { handlerNameOf, hasLatestOnlyKey, replacedError } from '../../core/delivery/handler-rows';
+import { hasLatestOnlyKey, replacedError } from '../../core/delivery/handler-rows';
 import { failed, kindOfThrown, type Outcome, retry, skipped } from '../../core/delivery/outcome';
 import { type Claim, databaseNow } from '../../core/delivery/row';
 import type { BacklogCheck } from '../../upkeep/incoming/backlog-check';
@@ -32,9 +32,6 @@ const startLimitTimeoutsMs = { inSlot: 500, byHand: 2_500 };
 /** A claim that has waited longer than this for its start limit has missed its permit under `perSecond`. */
 const missedPermitAfterMs = 20;
 
-/** How long a delivery that was claimed in a standby waits for production, so that it isn't claimed again at once. */
-const standbyDelayMs = 1_000;
-
 /** The services that {@link Admission} needs. */
 export interface AdmissionParts {
   readonly handlers: KnownHandlers;
@@ -53,7 +50,6 @@ type AdmissionStep = (call: Call) => Promise<CallResult | undefined> | CallResul
 export class Admission {
   /** All that happens between a claim and the call of its channel, in order. The attempt's time limit begins later. */
   private readonly steps: readonly AdmissionStep[] = [
-    (call) => this.checkStandby(call),
     (call) => (hasLatestOnlyKey(call.first.delivery) ? this.checkLatestOnly(call) : undefined),
     (call) => this.checkAgeAndCrashes(call),
     (call) => checkDestination(call),
@@ -96,18 +92,6 @@ export class Admission {
   release({ channel, first }: Call, result: CallResult): void {
     findStartLimit(channel, first)?.leave(first.delivery);
     this.parts.seats.leave(first, returningOf(result));
-  }
-
-  /**
-   * Returns a delivery that this process leaves to production. Claims can't always leave it out: the standby may have
-   * just begun, and only a channel with declared lanes claims by handler.
-   */
-  private checkStandby({ first }: Call): CallResult | undefined {
-    const { standby } = this.parts.handlers;
-    if (!standby.isActive) return undefined;
-    const { channel, destination } = first.delivery;
-    const isLeft = standby.leavesChannel(channel) || standby.leavesHandler(channel, handlerNameOf(destination));
-    return isLeft ? { type: 'deferred', dueAt: databaseNow(first) + standbyDelayMs, wakesWorkers: false } : undefined;
   }
 
   /** Ends the call of a `latestOnly` delivery that a newer one has replaced, or may replace. */

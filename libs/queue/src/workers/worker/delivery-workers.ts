@@ -94,11 +94,14 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     });
     this.workers = new WorkerSet(this.parts, wakeUps);
     this.polls = new PollScheduler(queue, (channel) => void this.poll(channel));
-    handlers.standby.onTakeOver = () => {
-      this.wake();
-      inOwnContext(() => ticker.resume());
-      if (this.started && this.channelsToStart.size > 0) inOwnContext(() => void this.startChannels());
-    };
+    // A process finds the mark late if it was frozen or cut off while production marked the tables.
+    queue.environment.whenBarred(() => {
+      if (this.workers.channels.length === 0) return;
+      const problem = `${queue.environment.problem}, so it has stopped sending.`;
+      const action = `${queue.environment.advice('workers')} Then restart it.`;
+      database.obstacles.report('environment', { problem, action, isNote: true });
+      void this.beforeApplicationShutdown();
+    });
     observer.subscribe(ticker.skipped);
     observer.onFlush(() => ticker.skipped.clear());
     const claims = new ClaimByHand(this.parts.claimer, holds, database, queue.schema);
@@ -118,8 +121,18 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     });
   }
 
-  /** Starts the workers of a channel that was opened at run time. */
+  /**
+   * Starts the workers of a channel that was opened at run time.
+   *
+   * @throws DeliveriesOptionsError on production's tables, after it has closed the channel again
+   */
   open(channel: Channel): void {
+    try {
+      if (channel.workers > 0) this.reports.refuseIfBarred('workers');
+    } catch (error) {
+      this.channels.close(channel.name);
+      throw error;
+    }
     this.channelsToStart.add(channel);
     if (this.started) void this.startChannels();
   }
@@ -127,10 +140,8 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Starts the workers of the channels in {@link channelsToStart}, after the check for a copied database. */
   private async startChannels(): Promise<void> {
     const { copyCheck } = this.parts.claimer;
-    const withWorkers = [...this.channelsToStart].filter(({ workers }) => workers > 0);
-    // The check applies the option `paused` to every process, so it waits while production does all of the work.
-    if (withWorkers.length > 0 && this.withoutStandby(withWorkers).length === 0) return;
-    const willSend = !this.areWorkersOff && withWorkers.length > 0;
+    if (this.queue.environment.isBarred) this.channelsToStart.clear();
+    const willSend = !this.areWorkersOff && [...this.channelsToStart].some(({ workers }) => workers > 0);
     if (willSend && !copyCheck.isDone) {
       try {
         await copyCheck.run();
@@ -146,11 +157,6 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     }
     this.channelsToStart.clear();
     await this.ticker.start(this.workers.channels);
-  }
-
-  /** Returns the channels that this process doesn't leave to production. */
-  private withoutStandby(channels: readonly Channel[]): Channel[] {
-    return channels.filter(({ name }) => !this.parts.handlers.standby.leavesChannel(name));
   }
 
   /** Creates the workers of a channel, starts its polls, and claims for the first time. */
@@ -217,8 +223,6 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     this.ticker.refreshIfStale();
     const worker = this.workers.idlest(work.channel);
     worker?.wakeFor(work, isFromOtherProcess);
-    // Some may be for production.
-    if (this.parts.handlers.standby.isActive) return false;
     if (work.path !== 'plain' && worker?.lanes.isOverflowing(work.path, work.handlers)) return false;
     const freeSlots = this.workers.forChannel(work.channel).reduce((sum, sibling) => sum + sibling.freeSlots, 0);
     return freeSlots >= work.count;
@@ -259,9 +263,11 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    * ordering key.
    *
    * @returns undefined if none is due, or the application is stopping
+   * @throws DeliveriesOptionsError on production's tables
    * @internal
    */
-  sendNext(channel: Channel): Promise<DeliveredByHand | undefined> {
+  async sendNext(channel: Channel): Promise<DeliveredByHand | undefined> {
+    if (!this.stopping) await inOwnContext(() => this.reports.reportSendByHand(channel.name));
     return this.sendByHand.sendUnordered(channel);
   }
 
@@ -286,7 +292,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   inTests(): void {
     this.parts.claimer.copyCheck.skip();
     this.ticker.inTests = true;
-    this.reports.inTests = true;
+    this.queue.environment.inTests = true;
     // Never record with a lease, so that a test behaves the same however long it has run.
     this.leases.warmUp = Infinity;
   }
@@ -313,7 +319,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    */
   recordTicks(channels: readonly Channel[] = this.channels.all()): Promise<number> {
     return inOwnContext(async () => {
-      const names = this.withoutStandby(channels).map(({ name }) => name);
+      const names = channels.map(({ name }) => name);
       if (!this.ticker.serves(names)) return Infinity;
       await this.parts.claimer.copyCheck.run();
       return await this.ticker.recordDue(names);
@@ -329,10 +335,9 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     channels: readonly Channel[],
     limits: DrainLimits,
   ): Promise<{ tally: AttemptTally; isComplete: boolean }> {
-    const ownChannels = this.withoutStandby(channels);
-    if (!this.areWorkersOff && !this.stopping && ownChannels.length > 0) await this.parts.claimer.copyCheck.run();
+    if (!this.areWorkersOff && !this.stopping && channels.length > 0) await this.parts.claimer.copyCheck.run();
     if (!this.stopping && !limits.signal.aborted) await this.recordTicks(channels);
-    const drain = new Drain(ownChannels, this.parts, this.preparer, this.unfinishedDrainTurns);
+    const drain = new Drain(channels, this.parts, this.preparer, this.unfinishedDrainTurns);
     if (this.stopping) return { tally: drain.tally, isComplete: false };
     this.drains.add(drain);
     const isComplete = await drain.run(limits).finally(() => this.drains.delete(drain));

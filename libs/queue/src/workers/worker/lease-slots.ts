@@ -31,7 +31,6 @@ export class LeaseSlots implements HandlerSlots {
 
   roomFor(handler: string): number {
     if (this.channel.lanes?.get(handler)?.declared.isOff) return 0;
-    if (this.parts.handlers.standby.leavesHandler(this.channel.name, handler)) return 0;
     return this.idlest().freeSlots > 0 ? this.lanes.capacityWithoutScan(handler) : 0;
   }
 

@@ -36,16 +36,11 @@ export class SendByHand {
     return undefined;
   }
 
-  /** Returns those of the channels in which this process may send, and in which a delivery may be due. */
+  /** Returns those of the channels in which a delivery may be due. */
   private async withDueWork(channels: readonly Channel[]): Promise<Channel[]> {
-    const allowed = channels.filter((channel) => this.maySend(channel));
-    if (allowed.length === 0) return [];
+    if (channels.length === 0 || this.isStopping()) return [];
     await this.parts.claimer.copyCheck.run();
-    return this.claims.withDueWork(allowed);
-  }
-
-  private maySend({ name }: Channel): boolean {
-    return !this.isStopping() && !this.parts.handlers.standby.leavesChannel(name);
+    return this.claims.withDueWork(channels);
   }
 
   /**
@@ -54,7 +49,7 @@ export class SendByHand {
    */
   private sendOne(channel: Channel, claimOne: () => Promise<Claim | undefined>): Promise<DeliveredByHand | undefined> {
     return inOwnContext(async () => {
-      if (!this.maySend(channel)) return undefined;
+      if (this.isStopping()) return undefined;
       await this.parts.claimer.copyCheck.run();
       const holder = this.parts.gate.enter();
       try {

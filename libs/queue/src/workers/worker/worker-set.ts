@@ -49,7 +49,7 @@ export class WorkerSet {
 
   /** Creates the workers of a channel. They claim nothing until they are woken. */
   add(channel: Channel, turns = new Turns()): void {
-    const { claimer, settler, holds, seats, gate, handlers } = this.parts;
+    const { claimer, settler, holds, seats, gate } = this.parts;
     const lanes = new LaneScheduler(channel, claimer, holds, seats, turns);
     lanes.onOverflow = (path) => this.wakeUps?.overflow(channel.name, [path]);
     lanes.onCapacity = (paths) => this.idlest(channel.name)?.scan(paths);
@@ -59,7 +59,7 @@ export class WorkerSet {
       for (const worker of workersWithSlots) worker.scan(paths);
       if (workersWithSlots.length === 0) this.wakeUps?.overflow(channel.name, paths);
     };
-    const isSuspended = (): boolean => settler.unstored.suspendsWorkers || handlers.standby.leavesChannel(channel.name);
+    const isSuspended = (): boolean => settler.unstored.suspendsWorkers;
     const waitForSettler = (): Promise<void> => settler.waitForCapacity();
     const settings = channel.lanes ? mergeIntoOneWorker(channel) : channel;
     const createWorker = (): ChannelWorker =>

@@ -2,11 +2,9 @@ import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Inject, Injectable, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import type { Obstacles } from '../../../../deliveries/src';
-import type { DeliveryHandlers } from '../../../../handlers/src';
 import { DeliveriesLogger } from '../../../../options/src';
 import {
   codeOf,
-  handlersChannel,
   Loop,
   type MessageSink,
   type MessageSource,
@@ -19,7 +17,7 @@ import { WebhookInboxError } from '../../core/errors';
 import { WebhookReceivers } from '../verify/webhook-receivers';
 import type { WebhookVerifier } from '../verify/webhook-verifier';
 import { WebhookInbox } from './webhook-inbox';
-import { handlersToken, obstaclesToken } from '../../core/tokens';
+import { obstaclesToken } from '../../core/tokens';
 
 /**
  * The minimum delay before a consumer retries connecting or storing. Jitter of up to 100% is added, because all
@@ -33,14 +31,13 @@ const shutdownTimeoutMs = 5_000;
 @Injectable()
 export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new DeliveriesLogger('Webhooks');
-  /** Tells the running consumers that the application is shutting down. */
+  /** Tells the running consumers that the application is shutting down, or that the tables are production's. */
   private readonly stopping = new AbortController();
   private readonly loops: Loop[] = [];
 
   constructor(
     private readonly seam: QueueSeam,
     @Inject(obstaclesToken) private readonly obstacles: Obstacles,
-    @Inject(handlersToken) private readonly handlers: DeliveryHandlers,
     private readonly receivers: WebhookReceivers,
     private readonly inbox: WebhookInbox,
   ) {}
@@ -61,7 +58,19 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
       this.loops.push(loop);
       // The loop isn't awaited, because a broker that is down must not delay the startup.
       this.seam.afterStart(() => void loop.runOnce());
+      this.seam.environment.whenBarred(() => this.leaveToProduction(sender.source));
     }
+  }
+
+  /** Stops consuming, since a laptop would take production's messages, and drop those that its handlers don't select. */
+  private leaveToProduction(source: string): void {
+    const { environment } = this.seam;
+    this.stopping.abort();
+    this.obstacles.report(obstacleKeyOf(source), {
+      problem: `${environment.problem}, so it doesn't take the messages from "${source}".`,
+      action: `${environment.advice('request')} Then restart it.`,
+      isNote: true,
+    });
   }
 
   /** Stops the consumers. Nest calls it before the hook that closes the inbox's connections. */
@@ -78,7 +87,8 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
     const { signal } = this.stopping;
     const { source } = sender;
     let lastNotice: string | undefined;
-    const sink: Omit<MessageSink, 'signal'> = {
+    const sink: MessageSink = {
+      signal,
       connected: (notice) => {
         this.reportProblem(source, undefined);
         if (notice !== undefined && notice !== lastNotice) this.logger.log(notice);
@@ -88,46 +98,10 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
       take: (...args) => this.storeOrSetAside(sender, ...args),
     };
     while (!signal.aborted) {
-      if (this.isLeftToProduction(source)) await this.standBy(source);
-      else await this.consumeUntilStandby(source, (ended) => consume({ ...sink, signal: ended }));
+      const problem = await consume(sink);
+      if (problem && !signal.aborted) this.reportProblem(source, problem);
       await waitBeforeRetry(signal).catch(() => undefined);
     }
-  }
-
-  /**
-   * Whether a live production process runs a handler of this sender, while this process is not in production. A script
-   * on a laptop would otherwise take production's messages, and drop those that its own handlers don't select.
-   */
-  private isLeftToProduction(source: string): boolean {
-    const handlerNames = this.receivers.inInbox.get(source)!;
-    return handlerNames.some((name) => this.handlers.standby.leavesHandler(handlersChannel, name));
-  }
-
-  /** Waits until production no longer runs the sender's handlers, or this process shuts down. */
-  private async standBy(source: string): Promise<void> {
-    const { signal } = this.stopping;
-    this.obstacles.clear(obstacleKeyOf(source));
-    this.logger.warn(
-      `NODE_ENV is not "production" here, so this process leaves the messages from "${source}" to the live production process that handles them.`,
-    );
-    while (!signal.aborted && this.isLeftToProduction(source)) await waitBeforeRetry(signal).catch(() => undefined);
-  }
-
-  /** Runs a consumer with a signal that aborts at a standby or a shutdown, and reports why else it has ended. */
-  private async consumeUntilStandby(
-    source: string,
-    consume: (ended: AbortSignal) => ReturnType<MessageSource>,
-  ): Promise<void> {
-    const { updateListeners } = this.handlers.standby;
-    const standby = new AbortController();
-    const ended = AbortSignal.any([this.stopping.signal, standby.signal]);
-    const abortIfLeft = (): void => {
-      if (this.isLeftToProduction(source)) standby.abort();
-    };
-    updateListeners.add(abortIfLeft);
-    const problem = await consume(ended);
-    updateListeners.delete(abortIfLeft);
-    if (problem && !ended.aborted) this.reportProblem(source, problem);
   }
 
   /** Whether the inbox can store a message now. If not, it reports why the sender's messages wait. */

@@ -41,9 +41,9 @@ export const wordLoop = ({ handlers, type }: LoopFacts): Wording => ({
 });
 
 /** Returns the headline for a disagreement between processes. */
-export function mismatchHeadline({ kind, handler, successors = [] }: Mismatch): string {
+export function mismatchHeadline({ kind, channel, handler, successors = [] }: Mismatch): string {
   if (kind === 'renamed_handler') return `${handler} seems renamed to ${successors.join(' or ')}`;
-  return kind === 'missed_events' ? `${handler} misses events` : 'Two environments share these tables';
+  return kind === 'missed_events' ? `${handler ?? channel} misses events` : 'Two environments share these tables';
 }
 
 /** Returns the advice for due deliveries that no worker claims. */

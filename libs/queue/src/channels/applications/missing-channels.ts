@@ -1,0 +1,56 @@
+import { outboxPrefix, webhooksChannel } from '../../core/built-in-channels/webhook-rows';
+import { handlerChannels } from '../../core/delivery/handler-rows';
+import type { MismatchFacts, ReportedProcess } from './mismatches.sql';
+
+/** A channel class that a live process sends, and that an application lacks whose events cause no delivery. */
+export interface MissingChannel {
+  readonly channel: string;
+  /** The application that sends the channel. */
+  readonly home: string;
+  /** The application that lacks it. */
+  readonly recorder: string;
+  /** One of the event types that cause no delivery there. */
+  readonly type: string;
+  /** Since when such events miss the channel, in seconds since 1970. */
+  readonly since: number;
+}
+
+/** Whether a channel is a class that gets the recorded events of its application. */
+const isChannelClass = (name: string): boolean =>
+  !handlerChannels.includes(name) && name !== webhooksChannel && !name.startsWith(outboxPrefix);
+
+/**
+ * Finds the channel classes that miss events. Only its code knows which events a channel wants, so this looks for event
+ * types that nothing else takes either.
+ *
+ * @param overlapSeconds how long old and new processes may run side by side, in seconds
+ */
+export function findMissingChannels(facts: MismatchFacts, overlapSeconds: number): MissingChannel[] {
+  const { now, processes, builds, subscribed } = facts;
+  const handledTypes = new Set([...Object.values(builds).flat(), ...subscribed].map(({ type }) => type));
+  const unwanted = processes.flatMap((process) =>
+    Object.entries(process.recorded).flatMap(([type, { first, ignoredBy }]) =>
+      ignoredBy && !handledTypes.has(type) ? { process, type, ignoredBy, first: process.startedAt + first } : [],
+    ),
+  );
+  const newest = new Map(processes.map((process) => [process.application, process]));
+  // A job has ended, but stands for its application until that starts again.
+  const isCurrent = (process: ReportedProcess): boolean =>
+    process.isLive || newest.get(process.application) === process;
+  const classes = new Set(processes.flatMap(({ isLive, channels }) => (isLive ? channels.filter(isChannelClass) : [])));
+
+  return [...classes].flatMap((channel) => {
+    const sender = processes.find(({ channels }) => channels.includes(channel))!;
+    return [...newest.keys()].flatMap((recorder) => {
+      const missed = unwanted.filter(
+        ({ process, ignoredBy }) => process.application === recorder && !ignoredBy.includes(channel),
+      );
+      const current = missed.find(({ process }) => isCurrent(process));
+      if (!current) return [];
+      const since = Math.max(sender.startedAt, Math.min(...missed.map(({ first }) => first)));
+      const mayBeDeployment = recorder === sender.application || current.process.isProduction;
+      if (mayBeDeployment && now - since < overlapSeconds) return [];
+      return { channel, home: sender.application, recorder, type: current.type, since };
+    });
+  });
+}
