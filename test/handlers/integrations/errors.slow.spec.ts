@@ -51,9 +51,6 @@ describe('a thrown value', () => {
       .finally(() => relay.close());
   }
 
-  /** Before it had `originalCode`. */
-  const withOlderNodemailer = () =>
-    sendToResettingRelay().catch((error) => Promise.reject(Object.assign(error, { originalCode: undefined })));
   const wrappedTwice = new Error('No sync', {
     cause: new TypeError('fetch failed', { cause: { code: 'ENOTFOUND' } }),
   });
@@ -71,8 +68,7 @@ describe('a thrown value', () => {
     ['a password that is cut', saying(`https://a:${'CANARY'.repeat(9_000)}@b`), /https:/, 'Error'],
     ['8 MB', saying('x'.repeat(8_000_000)), /xxx…\n +at .*errors\.slow\.spec\.ts:\d+:\d+/, 'Error'],
     ['a query of Drizzle', insertTwice, /INSERT INTO logins.*23505.*duplicate key/s, 'DrizzleQueryError'],
-    ['a socket of nodemailer', sendToResettingRelay, /ECONNRESET/, 'ECONNRESET'],
-    ['a socket of an older nodemailer', withOlderNodemailer, /ECONNRESET/, 'ECONNRESET'],
+    ['a socket of nodemailer', sendToResettingRelay, /ECONNRESET/, 'ESOCKET'],
     ['a deep cause', throwing(wrappedTwice), /No sync \(code ENOTFOUND\)/, 'ENOTFOUND'],
   ])('with %s is reported briefly, with its code and without secrets', async (_, work, line, error) => {
     const app = withHandlers(work);

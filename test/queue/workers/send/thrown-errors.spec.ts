@@ -70,13 +70,8 @@ it('takes the place of the innermost cause in the application', () => {
   expect(stored(thrownAt(['/outer.js:1:1'], thrownAt(['node:net:1:1', '/inner.js:2:1']))).place).toBe('inner.js:2');
 });
 
-it.each([
-  ...['abc', '_CrmError', 'CrmError2', 'CrmError$1', 'crm_CrmError'].map((name) => [`${name} extends Error {}`, true]),
-  ['Ab extends Error{}', true],
-  ['Bug extends Error {}', false],
-  ['abcd extends Error{}', false],
-  ['CrmError2 extends class CrmError extends Error {} {}', false],
-])('stores the name of an error instead of the class %s: %s', (declaration, isRenamed) => {
-  const error: Error = runInNewContext(`Object.assign(new (class ${declaration})(), { name: 'CrmError' })`);
-  expect(stored(error).class).toBe(isRenamed ? 'CrmError' : error.constructor.name);
+it.each(['abc', 'CrmError2', 'Error'])("stores the class %s, and never the error's name", (className) => {
+  const type = className === 'Error' ? className : `(class ${className} extends Error {})`;
+  const error: Error = runInNewContext(`Object.assign(new ${type}(), { name: 'FromResponse' })`);
+  expect(stored(error).class).toBe(className);
 });

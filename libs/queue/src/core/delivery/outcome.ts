@@ -1,5 +1,5 @@
 import { type Duration, milliseconds } from '../../../../options/src';
-import { causesOf, classNameOf, isError, originalCodeOf } from '../thrown/thrown';
+import { causesOf, classNameOf, isError, propertyOf } from '../thrown/thrown';
 
 /**
  * The format of errors in `last_error` and in the attempts: a status code (`503`) or the name of an error (`timeout`,
@@ -52,7 +52,7 @@ const connectionCodePattern = /^(E[A-Z]{2,15}|EAI_[A-Z]+|(UND_)?ERR_[A-Z0-9_]+|[
 export function kindOfThrown(thrown: unknown): string {
   if (!isError(thrown)) return writableKind(typeof thrown);
   const code = causesOf(thrown)
-    .map(originalCodeOf)
+    .map((error) => propertyOf(error, 'code'))
     .find((candidate) => typeof candidate === 'string' && connectionCodePattern.test(candidate));
   return writableKind(code ?? classNameOf(thrown));
 }

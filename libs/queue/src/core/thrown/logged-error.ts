@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
 import { withoutSecrets } from '../../../../options/src';
 import { kindPattern } from '../delivery/outcome';
-import { causesOf, isError, originalCodeOf, propertyOf } from './thrown';
+import { causesOf, isError, propertyOf } from './thrown';
 import { classOf, safeMessage, statusCandidates } from './describe-thrown';
 
 /** How many characters of each error's stack frames are logged. */
@@ -37,7 +37,7 @@ export class LoggedError {
    */
   constructor(prefix: string, thrown: unknown, fields: object) {
     const chain = causesOf(thrown);
-    const code = chain.map(originalCodeOf).findLast(isLoggableCode);
+    const code = chain.map((error) => propertyOf(error, 'code')).findLast(isLoggableCode);
     const status = chain.flatMap(statusCandidates).find(isLoggableCode);
     const facts = Object.entries({ code, status }).filter(([, value]) => value !== undefined);
     const suffix = facts.length > 0 ? ` (${facts.map((fact) => fact.join(' ')).join(', ')})` : '';
