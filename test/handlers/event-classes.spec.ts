@@ -1,5 +1,5 @@
 // What a handler gets of a payload that is not a plain object.
-import { Exclude, Expose } from 'class-transformer';
+import { Exclude } from 'class-transformer';
 import { deliveryEvent } from 'nest-deliveries';
 import { DataSource, EntitySchema } from 'typeorm';
 import { readComputedRow } from '../support/clients/computed-row';
@@ -119,20 +119,6 @@ it('records the events of a list that the caller empties after the call', async 
   expect(await emitted).toHaveLength(2);
   await sendAll(app());
   expect(new Set(got)).toEqual(new Set([1, 2]));
-});
-
-it('takes only the exposed getters of a class with @Exclude()', async () => {
-  @Exclude()
-  class SignedIn {
-    @Expose()
-    get user(): string {
-      return 'ada';
-    }
-    get token(): string {
-      return 'secret';
-    }
-  }
-  expect(await handled(new SignedIn())).toEqual({ user: 'ada' });
 });
 
 it('leaves a class with toJSON to that method', async () => {

@@ -1,4 +1,5 @@
 // `class-transformer` is optional, and a bundle may have two copies of the file that holds its metadata.
+import type * as CheckDraft from '../../../../libs/queue/src/recording/record/check-draft';
 import type * as Content from '../../../../libs/webhooks/src/endpoints/publish/content';
 
 beforeEach(() => jest.resetModules());
@@ -35,4 +36,19 @@ it.each([
   }
   jest.doMock('class-transformer/cjs/storage', loadStorage);
   expect(sent({ user: new User() })).toEqual({ user: { homepage: 'https://ada.example/' } });
+});
+
+it('still refuses to store an instance that hides a field if the file with the metadata is missing', () => {
+  const { Exclude, Expose } = require('class-transformer') as typeof import('class-transformer');
+  class Person {
+    @Expose({ name: 'first_name' }) firstName = 'Ada';
+  }
+  class User extends Person {
+    @Exclude() passwordHash = 'hash';
+  }
+  jest.doMock('class-transformer/cjs/storage', failToLoad);
+  const { jsonText } = require('../../../../libs/queue/src/recording/record/check-draft') as typeof CheckDraft;
+
+  expect(jsonText(new Person(), 'payload', 1_024, 'Event')).toBe('{"firstName":"Ada"}');
+  expect(() => jsonText(new User(), 'payload', 1_024, 'Event')).toThrow('User, which hides "passwordHash"');
 });

@@ -197,6 +197,30 @@ describe('data with instances of classes', () => {
     expect((await refusal(sale({ data }))).message).toMatch(`${path} must have fields or a toJSON method`);
   });
 
+  it("refuses an instance that exposes only some fields, because the serializer's strategy is unknown", async () => {
+    class Account {
+      @Expose() name = 'Ada';
+      token? = 'secret';
+    }
+    class Session {
+      account = new Account();
+      toJSON(): object {
+        return { account: { ...this.account } };
+      }
+    }
+    for (const data of [new Account(), { list: [Object.assign(new Account(), { token: undefined })] }, new Session()]) {
+      expect((await refusal(sale({ data }))).message).toMatch(/Account.*"token".*Put @Exclude\(\) on the class/);
+    }
+  });
+
+  it('sends an instance that has a rule for each field', async () => {
+    class Account {
+      @Expose() name = 'Ada';
+      @Exclude() token = 'secret';
+    }
+    expect(await sent(new Account())).toEqual(ada);
+  });
+
   it('sends an instance whose optional fields are not set', async () => {
     expect(await sent({ address: new Address() })).toEqual({ address: {} });
     expect(await sent(new Address())).toEqual({});

@@ -1,4 +1,5 @@
 import { excerpt } from '../../../../options/src';
+import { storableInstance } from './instances/hidden-fields';
 import { hasToJson, isClassInstance } from './instances/reflection';
 
 /**
@@ -26,8 +27,11 @@ export interface JsonRules {
    * so that `1e308` has 309 digits.
    */
   readonly isJsonb: boolean;
-  /** Returns what to serialize instead of an instance of a class, or the instance itself. */
-  readonly replaceInstance?: (instance: object, path: string) => unknown;
+  /**
+   * Returns what to serialize instead of an instance of a class, or the instance itself. By default, an instance whose
+   * class hides a field is refused.
+   */
+  readonly replaceInstance?: (instance: object, path: string, refuse: Refuse) => unknown;
 }
 
 /**
@@ -135,10 +139,10 @@ const emptyPrototype = Object.create(null) as object;
 
 /** Validates and copies the elements or properties of an object, or the result of its `toJSON`. */
 function copyMembers(value: object, path: string, traversal: Traversal): unknown {
-  const { refuse, mayLeaveOut, isJsonb, replaceInstance } = traversal.rules;
+  const { refuse, mayLeaveOut, isJsonb, replaceInstance = storableInstance } = traversal.rules;
   // The length is checked before `toJSON`, which turns each byte of a Buffer into an element.
   if (Array.isArray(value) || Buffer.isBuffer(value)) requireBytesLeft(traversal, value.length);
-  const replacement = replaceInstance && isClassInstance(value) ? replaceInstance(value, path) : value;
+  const replacement = isClassInstance(value) ? replaceInstance(value, path, refuse) : value;
   if (replacement !== value) return copyValue(replacement, path, traversal);
   if (hasToJson(value)) return copyValue(value.toJSON(''), path, traversal);
   countBytes(traversal, 1);

@@ -63,7 +63,7 @@ export function checkContent(content: Content, limit: number, path = ''): Checke
   const envelope = (time: number, json: string): string => buildEnvelope(type, time, test, json);
   const envelopeBytes = envelope(0, '').length;
   const replaceInstance = (instance: object, at: string): unknown => {
-    const shown = applyClassRules(instance);
+    const shown = applyClassRules(instance, (rule) => refuse(at, rule));
     if (shown !== instance || !losesAllData(instance)) return shown;
     return refuse(at, 'must have fields or a toJSON method, because private fields and getters are not sent');
   };

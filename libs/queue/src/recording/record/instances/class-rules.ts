@@ -1,29 +1,27 @@
 // Applies the decorators of `class-transformer`, with which an application hides fields from its API.
 import { isDeepStrictEqual } from 'node:util';
-import { isObject } from '../../../../../options/src';
 import { loadTransformer, type Transformer } from './class-transformer';
-import { hasToJson, isClassInstance } from './reflection';
+import { appliesToOutput, findUndecidedField } from './hidden-fields';
+import { hasToJson, isClassInstance, type Members, unwrapReference } from './reflection';
 
-type Members = Record<string, unknown>;
+/** Throws the caller's error for an instance that breaks `rule`. */
+type Refuse = (rule: string) => never;
 
 /**
  * Returns what the application's API shows of an instance, or the instance itself if its class has neither decorators
  * nor a `toJSON`. The caller must do the same for the instances inside the result.
  */
-export function applyClassRules(instance: object): unknown {
+export function applyClassRules(instance: object, refuse: Refuse): unknown {
   const transformer = loadTransformer();
   if (!transformer) return instance;
-  if (hasToJson(instance)) return restrictJson(instance.toJSON(''), instance, transformer);
-  return mayHaveRules(instance, transformer) ? shownMembers(instance, transformer) : instance;
+  if (hasToJson(instance)) return restrictJson(instance.toJSON(''), instance, transformer, refuse);
+  return mayHaveRules(instance, transformer) ? shownMembers(instance, transformer, refuse) : instance;
 }
 
-/** Whether `@Exclude()` hides a getter, on the getter itself or on a class that doesn't expose it. */
+/** Whether a getter has `@Exclude()`. */
 export function isExcludedGetter({ constructor: type }: object, name: string): boolean {
-  const metadata = loadTransformer()?.metadata;
-  if (!metadata) return false;
-  const exclusion = metadata.findExcludeMetadata(type, name);
-  if (exclusion) return !exclusion.options.toClassOnly || exclusion.options.toPlainOnly === true;
-  return metadata.getStrategy(type) === 'excludeAll' && !metadata.findExposeMetadata(type, name);
+  const exclusion = loadTransformer()?.metadata?.findExcludeMetadata(type, name);
+  return exclusion !== undefined && appliesToOutput(exclusion.options);
 }
 
 /** Whether an instance's class has decorators. Without their metadata, any class may have some. */
@@ -55,9 +53,17 @@ const toPlain = (value: object, { api }: Transformer): Members =>
  * Returns the members that `instanceToPlain` gives. That function ignores `toJSON`, and so takes a `Decimal` apart.
  * Values that no decorator converts therefore stay as they are.
  */
-function shownMembers(instance: object, transformer: Transformer): Members {
+function shownMembers(instance: object, transformer: Transformer, refuse: Refuse): Members {
+  const type = instance.constructor;
+  const undecided = transformer.metadata && findUndecidedField(type, instance, transformer.metadata);
+  if (undecided !== undefined) {
+    refuse(
+      `must not have an instance of ${type.name}, which exposes some fields but has no rule for "${undecided}". ` +
+        'Put @Exclude() on the class to hide such fields, or @Expose() to send them',
+    );
+  }
   const members = Object.entries(toPlain(instance, transformer)).map(([name, plain]) => {
-    const key = transformer.metadata?.findExposeMetadataByCustomName(instance.constructor, name)?.propertyName ?? name;
+    const key = transformer.metadata?.findExposeMetadataByCustomName(type, name)?.propertyName ?? name;
     if (typeof plain !== 'object' || plain === null) return [name, plain];
     const original = (instance as Members)[key];
     const isConverted = typeof original === 'function' || mayBeConverted(instance, key, transformer);
@@ -82,25 +88,20 @@ function restoreToJson(plain: unknown, original: unknown, transformer: Transform
  * every depth, since that method may have copied nested entities into plain objects. A value that `toJSON` has changed
  * stays, since that method may have applied the decorators itself.
  */
-function restrictJson(json: unknown, source: unknown, transformer: Transformer): unknown {
+function restrictJson(json: unknown, source: unknown, transformer: Transformer, refuse: Refuse): unknown {
   if (json === source || typeof source !== 'object' || source === null) return json;
   const original = unwrapReference(source) as Members;
-  if (Array.isArray(json)) return json.map((element, index) => restrictJson(element, original[index], transformer));
+  if (Array.isArray(json))
+    return json.map((element, index) => restrictJson(element, original[index], transformer, refuse));
   if (Object.prototype.toString.call(json) !== '[object Object]' || isClassInstance(json)) return json;
   const hasRules = isClassInstance(original) && mayHaveRules(original, transformer);
-  const shown = hasRules ? shownMembers(original, transformer) : undefined;
+  const shown = hasRules ? shownMembers(original, transformer, refuse) : undefined;
   const members = Object.entries(json as Members).flatMap(([key, value]) => {
     if (!Object.hasOwn(original, key)) return [[key, value]];
-    if (!shown) return [[key, restrictJson(value, original[key], transformer)]];
+    if (!shown) return [[key, restrictJson(value, original[key], transformer, refuse)]];
     const name = transformer.metadata?.findExposeMetadata(original.constructor, key)?.options.name ?? key;
     if (!Object.hasOwn(shown, name)) return [];
-    return [[key, value === original[key] ? shown[name] : restrictJson(value, original[key], transformer)]];
+    return [[key, value === original[key] ? shown[name] : restrictJson(value, original[key], transformer, refuse)]];
   });
   return Object.fromEntries(members) as Members;
-}
-
-/** Returns the entity inside a `Ref` of MikroORM, whose `toJSON` is that of its entity. */
-function unwrapReference(value: object): object {
-  const { entity, getEntity } = value as { entity?: unknown; getEntity?: unknown };
-  return typeof getEntity === 'function' && isObject(entity) ? entity : value;
 }

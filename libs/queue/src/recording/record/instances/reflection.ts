@@ -1,3 +1,7 @@
+import { isObject } from '../../../../../options/src';
+
+export type Members = Record<string, unknown>;
+
 /** Whether `JSON.stringify` would write what a value's `toJSON` returns. */
 export const hasToJson = (value: object): value is { toJSON(key: string): unknown } =>
   typeof (value as { toJSON?: unknown }).toJSON === 'function';
@@ -27,4 +31,28 @@ export function getterNamesOf(instance: object): string[] {
     prototype = Object.getPrototypeOf(prototype) as object;
   }
   return names;
+}
+
+/** Returns the class of an instance. Its own `constructor` may be a field that a user has sent. */
+export function classOfInstance(instance: object): Function | undefined {
+  const type: unknown = (Object.getPrototypeOf(instance) as object).constructor;
+  return typeof type === 'function' && type.prototype ? type : undefined;
+}
+
+/**
+ * Whether a member of a class is a field, and not a getter or a method. ORMs install accessors for fields, but only a
+ * getter that the class declares is named after its property.
+ */
+export function isField(type: Function, name: string): boolean {
+  for (let prototype = type.prototype as object | null; prototype; prototype = Object.getPrototypeOf(prototype)) {
+    const member = Object.getOwnPropertyDescriptor(prototype, name);
+    if (member) return typeof member.value !== 'function' && member.get?.name !== `get ${name}`;
+  }
+  return true;
+}
+
+/** Returns the entity inside a `Ref` of MikroORM, whose `toJSON` is that of its entity. */
+export function unwrapReference(value: object): object {
+  const { entity, getEntity } = value as { entity?: unknown; getEntity?: unknown };
+  return typeof getEntity === 'function' && isObject(entity) ? entity : value;
 }

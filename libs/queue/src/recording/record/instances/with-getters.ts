@@ -1,5 +1,7 @@
 import { types } from 'node:util';
+import { InvalidDraftError } from '../../../core/errors';
 import { isExcludedGetter } from './class-rules';
+import { refuseHiddenFields } from './hidden-fields';
 import { getterNamesOf, hasToJson, isClassInstance } from './reflection';
 import { type JsonRules, strictJson } from '../strict-json';
 
@@ -17,16 +19,24 @@ const getterRules: JsonRules = {
   },
   mayLeaveOut: true,
   isJsonb: true,
+  // The check of the whole payload refuses an instance that hides a field. Here, its getter would be left out.
+  replaceInstance: (instance) => instance,
 };
 
 /**
  * Returns an event's payload with the values of its class's getters as fields, because handlers get it as JSON. It
  * leaves out getters that have `@Exclude()`, throw or return no JSON, and those of nested objects.
+ *
+ * @throws InvalidDraftError if the class hides a field
  */
 export function withGetters(payload: unknown): unknown {
   if (!isClassInstance(payload) || hasToJson(payload)) return payload;
   const names = getterNamesOf(payload).filter((name) => !isExcludedGetter(payload, name));
   if (names.length === 0) return payload;
+  // The check of the whole payload sees only the copy, which has no class.
+  refuseHiddenFields(payload, 'event.payload', (path, rule) => {
+    throw new InvalidDraftError(path, rule, 'Event');
+  });
   return { ...payload, ...Object.fromEntries(names.map((name) => [name, readJson(payload, name)])) };
 }
 
