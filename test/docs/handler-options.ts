@@ -23,6 +23,7 @@ const validValues: Required<BatchHandlerOptions> = {
   latestOnly: () => null,
   dedupeKey: () => null,
   dedupeUntil: 'ended',
+  keys: 'shared',
   delay: '1m',
   notBefore: () => null,
   tenant: () => null,
@@ -45,7 +46,9 @@ const validValues: Required<BatchHandlerOptions> = {
 /** Whether the check at startup accepts the option on a handler of this event. */
 function isAccepted(event: Handled, option: Option): boolean {
   const needed = { name: 'example', transactional: true, batchRetries: false };
-  const options: DeliveryHandlerOptions = { ...needed, [option]: validValues[option] };
+  const { tenant, latestOnly } = validValues;
+  const besides = option === 'keys' && { tenant, latestOnly };
+  const options: DeliveryHandlerOptions = { ...needed, ...besides, [option]: validValues[option] };
   class Example {
     @DeliveryHandler(event, options)
     handle(): void {}
@@ -56,9 +59,9 @@ function isAccepted(event: Handled, option: Option): boolean {
   ];
   const discovery = { getProviders: () => providers, getControllers: () => [] } as unknown as DiscoveryService;
   try {
-    return findHandlers(discovery, options.module).has('example');
+    return findHandlers(discovery, { name: options.module }).has('example');
   } catch (error) {
-    if (error instanceof HandlerDefinitionError && error.message.includes(option)) return false;
+    if (error instanceof HandlerDefinitionError && (besides || error.message.includes(option))) return false;
     throw error;
   }
 }

@@ -5,9 +5,10 @@ import { MailerModule } from '@nestjs-modules/mailer';
 import { failed, type Handling, skipped, succeeded } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { fromEvent, NEVER, takeUntil } from 'rxjs';
+import { fetch as undiciFetch } from 'undici';
 import { record } from '../support/fixture';
 import { handlerOf, orderPaid, orders, useHandlers } from '../support/handlers/handlers';
-import { noWorkers, sendAll } from '../support/handlers/jobs';
+import { clockOf, noWorkers, sendAll } from '../support/handlers/jobs';
 import { startTestReceiver } from '../support/receiver';
 import { until } from '../support/until';
 import { controlSendTimeout } from '../support/waits';
@@ -15,7 +16,7 @@ import { batchHandler, views } from './batches/support';
 
 const fixture = useHandlers();
 const crm = fixture.share(async () => fixture.keep(await startTestReceiver()));
-const options = { sendTimeout: '30s', retry: ['1h'] } as const;
+const options = { sendTimeout: '30s', retry: ['1h', '1h', '1h'] } as const;
 
 /** A handler's work. `step` is one of its steps, during which the attempt times out. */
 type Work = (signal: AbortSignal, step: () => Promise<void>) => unknown;
@@ -29,10 +30,15 @@ describe('at the timeout', () => {
   );
 
   async function runWithTimeout(work: Work): Promise<string[]> {
+    await record(withHandler(), ...orders(1));
+    return retryWithTimeout(work);
+  }
+
+  /** Makes the waiting delivery due, and runs it. */
+  async function retryWithTimeout(work: Work): Promise<string[]> {
+    await clockOf(withHandler()).advance('2h');
     const timeOut = controlSendTimeout();
-    const app = withHandler(({ signal }) => work(signal, timeOut));
-    await record(app, ...orders(1));
-    await sendAll(app);
+    await sendAll(withHandler(({ signal }) => work(signal, timeOut)));
     return states();
   }
 
@@ -48,6 +54,19 @@ describe('at the timeout', () => {
       },
     ],
     [
+      'catches the error of throwIfAborted',
+      (signal, step) =>
+        step()
+          .then(() => signal.throwIfAborted())
+          .catch(() => undefined),
+    ],
+  ])('a handler that %s runs again', async (_, work) => {
+    expect(await runWithTimeout(work)).toEqual(['pending timeout']);
+    expect(fixture.warnings).toEqual([expect.stringMatching(/^Handler "export" timed out.*raise sendTimeout/)]);
+  });
+
+  it.each<[string, Work]>([
+    [
       'stops in an abort listener',
       async (signal, step) => {
         let isStopped = false;
@@ -59,22 +78,33 @@ describe('at the timeout', () => {
     ],
     ['races its work against the abort', (signal, step) => Promise.race([once(signal, 'abort'), step()])],
     [
-      'catches the error of throwIfAborted',
-      (signal, step) =>
-        step()
-          .then(() => signal.throwIfAborted())
-          .catch(() => undefined),
-    ],
-    [
       'completes its observable',
       (signal, step) => {
         void step();
         return NEVER.pipe(takeUntil(fromEvent(signal, 'abort')));
       },
     ],
-  ])('a handler that %s runs again', async (_, work) => {
-    expect(await runWithTimeout(work)).toEqual(['pending timeout']);
-    expect(fixture.warnings).toEqual([expect.stringMatching(/^Handler "export" timed out.*raise sendTimeout/)]);
+    [
+      'has passed the signal to a library that keeps its listener',
+      (signal, step) => (signal.addEventListener('abort', () => undefined), step()),
+    ],
+    ['has passed the signal to undici', (signal, step) => undiciFetch(crm().url, { signal }).then(step)],
+  ])('a handler that %s runs once more, and fails with advice if that recurs', async (_, work) => {
+    expect(await runWithTimeout(work)).toEqual(['pending returned_after_timeout']);
+    expect(fixture.warnings).toEqual([expect.stringMatching(/^Handler "export" returned after.*raise sendTimeout/)]);
+
+    expect(await retryWithTimeout(work)).toEqual(['failed returned_after_timeout']);
+    expect(fixture.errors).toEqual([expect.stringMatching(/^Handler "export" failed.*succeeded\(\).*throwIfAborted/)]);
+  });
+
+  it('counts neither other errors nor the attempts before a retry by an operator as a recurrence', async () => {
+    const listens: Work = (signal, step) => Promise.race([once(signal, 'abort'), step()]);
+    await runWithTimeout((signal, step) => step().then(() => signal.throwIfAborted()));
+    expect(await retryWithTimeout(listens)).toEqual(['pending returned_after_timeout']);
+    expect(await retryWithTimeout(listens)).toEqual(['failed returned_after_timeout']);
+
+    await withHandler().operations.retry((await fixture.rows())[0].id, { actor: 'ada' });
+    expect(await retryWithTimeout(listens)).toEqual(['pending returned_after_timeout']);
   });
 
   it.each<[string, Work]>([
@@ -104,6 +134,12 @@ it('at a shutdown, what has returned early runs again, whatever its kind and its
     await once(signal, 'abort');
     return null;
   }
+  /** Stops through a combined signal, which neither reads nor listens to the handler's own. */
+  async function stopCombined(_: unknown, { signal }: Handling): Promise<void> {
+    const combined = AbortSignal.any([signal, new AbortController().signal]);
+    runs.begun += 1;
+    await once(combined, 'abort');
+  }
   class Mail {
     @EmailHandler(orderPaid, { name: 'mail' })
     write(payload: unknown, handling: Handling) {
@@ -114,14 +150,19 @@ it('at a shutdown, what has returned early runs again, whatever its kind and its
     stop(payloads, handling).then(() => [succeeded(), skipped('bot'), undefined]),
   );
   const app = await fixture.start(
-    [handlerOf(orderPaid, { name: 'export', maxAttempts: 1 }, stop), Mail, batch.provider],
+    [
+      handlerOf(orderPaid, { name: 'export', maxAttempts: 1 }, stop),
+      handlerOf(orderPaid, { name: 'import' }, stopCombined),
+      Mail,
+      batch.provider,
+    ],
     {
       shutdownGrace: 1,
       imports: [MailerModule.forRoot({ transport: { jsonTransport: true } }), EmailModule.forRoot()],
     },
   );
   await record(app, ...orders(1), ...views(3));
-  await until('all have begun', () => runs.begun === 3);
+  await until('all have begun', () => runs.begun === 4);
 
   await app.close();
 
@@ -129,6 +170,7 @@ it('at a shutdown, what has returned early runs again, whatever its kind and its
   expect(pending.map(({ lane, payload }) => `${lane} ${payload.n ?? ''}`.trim()).toSorted()).toEqual([
     'analytics 2',
     'export',
+    'import',
     'mail',
   ]);
 });

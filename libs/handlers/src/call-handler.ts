@@ -1,12 +1,10 @@
 import { isObservable, lastValueFrom, type Observable } from 'rxjs';
 import { takeUntil } from 'rxjs/operators';
 import {
-  abortOfOpenAttempt,
   asCause,
   type Attempt,
   type AttemptAbortedError,
   cancelled,
-  claimLostKind,
   deliveriesOfCall,
   type Delivery,
   endOfAttempt,
@@ -18,15 +16,25 @@ import {
   postponed,
   retry,
   succeeded,
+  timeoutKind,
   withDetails,
 } from '../../queue/src';
 import type { Handler } from './find-handlers';
 import type { BatchHandling, Handling } from './handler.decorator';
+import type { LateReturns } from './late-returns';
 import { WatchedSignal } from './watched-signal';
 
 /** The payload that a handler is called with, and the event or inbox message that it came from. */
 export interface OpenedMessage extends Pick<Handling, 'message' | 'event'> {
   readonly payload: unknown;
+}
+
+/** What a call needs besides its payload. */
+interface CallContext {
+  /** The transaction of a transactional handler. */
+  readonly tx?: unknown;
+  /** Set if the handler's work lasts after a timeout. That ends a transaction, and keeps an email from being sent. */
+  readonly lateReturns?: LateReturns;
 }
 
 /**
@@ -46,9 +54,9 @@ export async function callHandler(
   opened: OpenedMessage,
   delivery: Delivery,
   attempt: Attempt,
-  tx?: unknown,
+  context: CallContext,
 ): Promise<Outcome> {
-  const result = await resultOfHandler(handler, opened, delivery, attempt, tx);
+  const result = await resultOfHandler(handler, opened, delivery, attempt, context);
   const isListed = handler.batchSize !== undefined && isOutcomeList(result);
   return isListed ? outcomeOfList(handler, result, delivery, attempt) : toOutcome(result);
 }
@@ -114,7 +122,7 @@ export function resultOfHandler(
   { payload, message, event }: OpenedMessage,
   delivery: Delivery,
   attempt: Attempt,
-  tx?: unknown,
+  { tx, lateReturns }: CallContext = {},
 ): Promise<unknown> {
   return asCause(delivery, async () => {
     const handling = new HandlerCall(tx, delivery, message, event, attempt);
@@ -123,16 +131,19 @@ export function resultOfHandler(
       : callWithBatch(handler, handling, deliveriesOfCall(delivery, attempt)));
     // An observable does nothing until it is subscribed to.
     const last = isObservable(result) ? await lastValueOf(result, attempt) : result;
-    return HandlerCall.mayHaveStopped(handling) ? resultAfterAbort(handler, last, attempt) : last;
-  });
-}
+    const sign = HandlerCall.signOfStop(handling);
+    if (sign === undefined || isOutcome(last)) return last;
 
-/** Keeps only the outcomes in the result of a method that may have stopped early. All other work runs again. */
-function resultAfterAbort({ batchSize }: Handler, result: unknown, { signal }: Attempt): unknown {
-  if (isOutcome(result)) return result;
-  const abort = signal.reason as AttemptAbortedError;
-  if (batchSize === undefined || !isOutcomeList(result)) throw abort;
-  return Array.from(result, (item) => (isExplicit(item) ? item : retry(abort.kind)));
+    // Of a result that may be incomplete, only the outcomes count.
+    const abort = attempt.signal.reason as AttemptAbortedError;
+    const list = handler.batchSize !== undefined && isOutcomeList(last) ? Array.from(last) : undefined;
+    if (list?.every(isExplicit)) return list;
+    const deliveries = deliveriesOfCall(delivery, attempt);
+    const outcomes = sign === 'listener' ? await lateReturns?.outcomesOf(handler, deliveries) : undefined;
+    if (list) return list.map((item, index) => (isExplicit(item) ? item : (outcomes?.[index] ?? retry(abort.kind))));
+    if (outcomes) return outcomes[0];
+    throw abort;
+  });
 }
 
 /** Calls the method of a handler with `batchSize`. It always gets a list, also for a delivery that runs alone. */
@@ -192,13 +203,16 @@ class HandlerCall implements Handling<unknown> {
     this.#running = running;
   }
 
-  /** Whether the method that got `call` may have returned before its work was done, because its signal had aborted. */
-  static mayHaveStopped(call: HandlerCall): boolean {
-    if (!call.#watched) return false;
-    if (call.#watched.isAbortNoticed) return true;
-    // A claim is lost only once, so a doubt costs the other deliveries of a batch no more than one further call.
-    const isShared = deliveriesOfCall(call.delivery, call.#running).length > 1;
-    return isShared && abortOfOpenAttempt(call.#running) === claimLostKind;
+  /**
+   * Returns why the method that got `call` may have returned before its work was done, or undefined if it can't have.
+   * Any abort but the timeout counts, because it won't recur, and nothing shows who reads an `AbortSignal.any`.
+   */
+  static signOfStop(call: HandlerCall): 'abort' | 'listener' | undefined {
+    const watched = call.#watched;
+    const abort = watched && (call.#running.signal.reason as AttemptAbortedError | undefined);
+    if (!watched || !abort) return undefined;
+    if (abort.kind !== timeoutKind || watched.isAbortRead) return 'abort';
+    return watched.isListenerCalled ? 'listener' : undefined;
   }
 
   get signal(): AbortSignal {

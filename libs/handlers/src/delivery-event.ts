@@ -46,6 +46,9 @@ export interface TypedEvent<Payload> extends Handled<Stored<Payload>> {
     (Event extends { readonly isStored: true } ? { readonly payload: Stored<Payload> } : { readonly payload: Payload });
 }
 
+/** Matches the wildcards of `@OnEvent`, and those of brokers as whole words. */
+const wildcardPattern = /\*|(^|\.)[#>](\.|$)/;
+
 /**
  * Declares an event and the type of its payload.
  *
@@ -53,7 +56,7 @@ export interface TypedEvent<Payload> extends Handled<Stored<Payload>> {
  *   export const orderPaid = deliveryEvent<{ orderId: string }>('order_paid', { subject: (event) => event.orderId });
  *   await recorder.record(tx, orderPaid({ orderId }));
  *
- * @param type stored with each event: 1 to 200 characters
+ * @param type stored with each event: 1 to 200 characters, without wildcards
  * @param options a number is ignored: it is the index in `names.map(deliveryEvent)`
  * @param options.subject returns what an event is about. Operators search for it, and see its story (timeline)
  * @throws HandlerDefinitionError
@@ -65,6 +68,11 @@ export function deliveryEvent<Payload = void>(
   if (typeof type !== 'string' || type.length < 1 || type.length > 200) {
     throw new HandlerDefinitionError(
       `deliveryEvent: the type must have 1 to 200 characters; got ${formatForError(type)}. Write, for example, deliveryEvent('order_paid').`,
+    );
+  }
+  if (wildcardPattern.test(type)) {
+    throw new HandlerDefinitionError(
+      `deliveryEvent: the type ${formatForError(type)} has a wildcard, but a handler gets only the exact type. Declare each event, and give the handler a list of events.`,
     );
   }
   const declared = typeof options === 'number' ? {} : options;

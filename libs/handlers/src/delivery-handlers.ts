@@ -4,7 +4,7 @@
 // A handler with `concurrency: 0` is a lane without destinations. Claims treat it like another application's. With only
 // a cap of 0, its backlog would count as waiting, and halve the others' share.
 import { Injectable, type OnModuleInit } from '@nestjs/common';
-import { DiscoveryService } from '@nestjs/core';
+import { DiscoveryService, ModulesContainer } from '@nestjs/core';
 import { DeliveriesLogger } from '../../options/src';
 import { DeliveriesMetrics } from '../../monitoring/src';
 import {
@@ -21,6 +21,7 @@ import {
   type LocalHandler,
   Outputs,
   Queue,
+  QueueSeam,
   type RecordedDelivery,
   type Transaction,
   TransactionalSends,
@@ -34,6 +35,8 @@ import { draftForEvent } from './handler-draft';
 import { HandlerMetric } from './handler-metric';
 import { HandlerRunner } from './handler-runner';
 import { HandlersChannel, type StoredMessages } from './handlers.channel';
+import { LateHandlers } from './late-handlers';
+import { LateReturns } from './late-returns';
 import { findUncreatedProvider } from './missing-handlers';
 import { callOption } from './placement';
 import { checkBuiltInEvents, checkReactions } from './reaction-event';
@@ -99,6 +102,8 @@ function handlerTiming({ orderingKey, notBefore, delay }: Handler): HandlerTimin
 export class DeliveryHandlers implements OnModuleInit {
   /** Marks this provider as one that declares channels in its constructor. See `ChannelRegistry.declare`. */
   static readonly declaresChannels = true;
+  /** Refuses the events and messages of handlers that were loaded after the start. */
+  readonly late: LateHandlers;
   /** The channel of all `@DeliveryHandler` methods, once they have been discovered. */
   private channel: HandlersChannel | undefined;
   /** Reads the inbox's stored messages. It is undefined if the application has no inbox. */
@@ -116,11 +121,16 @@ export class DeliveryHandlers implements OnModuleInit {
     sends: TransactionalSends,
     private readonly known: KnownHandlers,
     private readonly outputs: Outputs,
+    seam: QueueSeam,
+    modules: ModulesContainer,
   ) {
+    this.late = new LateHandlers(modules, known, queue.options.name);
+    channels.lateHandlers = this.late;
+    channels.whenComplete(() => this.late.start());
     const findMissing = (): string | undefined =>
       findUncreatedProvider(discovery, queue.options.name, this.servedKinds);
     channels.declare(() => {
-      const handlers = findHandlers(discovery, queue.options.name);
+      const handlers = findHandlers(discovery, queue.options);
       if (handlers.size === 0) return undefined;
       for (const [name, handler] of handlers) {
         handlers.set(name, applyOverrides(handler, queue.options.handlers?.byName));
@@ -135,6 +145,7 @@ export class DeliveryHandlers implements OnModuleInit {
         timeoutOf,
         this.runner(),
         { size: this.poolSize(), borrowedConnections: queue.borrowedConnections },
+        new LateReturns(seam.attempts),
       );
       this.channel = channel;
       return {
@@ -180,7 +191,7 @@ export class DeliveryHandlers implements OnModuleInit {
   ): void {
     this.servedKinds.add(kind);
     this.channels.declare(() => {
-      const found = findHandlers(this.discovery, this.queue.options.name, kind, builtIn);
+      const found = findHandlers(this.discovery, this.queue.options, kind, builtIn);
       const handlers = [...found.values()].map((one) => overrideSchedule(one, this.queue.options.handlers?.byName));
       const channel = handlers.length > 0 ? channelFor(handlers, this.channels.names()) : undefined;
       if (channel) {
@@ -204,7 +215,7 @@ export class DeliveryHandlers implements OnModuleInit {
     for (const kind of handlerKinds) {
       const [unserved] = this.servedKinds.has(kind)
         ? []
-        : findHandlers(this.discovery, this.queue.options.name, kind).values();
+        : findHandlers(this.discovery, this.queue.options, kind).values();
       if (!unserved) continue;
       throw new HandlerDefinitionError(
         `${unserved.place} has an @${kind.decorator}, but ${kind.needs} is not imported for its DeliveriesModule. Import ${kind.needs}.forRoot().`,
@@ -214,10 +225,10 @@ export class DeliveryHandlers implements OnModuleInit {
 
   /** Throws if a schedule would tick when its author may not expect it. A passive process records no ticks. */
   private checkSchedules(): void {
-    const { name: module, handlers, passive } = this.queue.options;
+    const { handlers, passive } = this.queue.options;
     if (passive || !this.known.local.some(({ schedule }) => schedule)) return;
     const scheduled = [...this.servedKinds].flatMap((kind) =>
-      [...findHandlers(this.discovery, module, kind).values()]
+      [...findHandlers(this.discovery, this.queue.options, kind).values()]
         .filter(({ name, schedule }) => schedule && !this.known.find(kind.channel, name)?.isOff)
         .map((handler) => overrideSchedule(handler, handlers?.byName)),
     );
@@ -229,14 +240,15 @@ export class DeliveryHandlers implements OnModuleInit {
 
   /** Throws if a handler's batches could run one customer's payloads in the context of another. */
   private requireBatchTenants(): void {
-    if (!this.queue.options.handlers?.around) return;
+    const option = (['around', 'request'] as const).find((name) => this.queue.options.handlers?.[name]);
+    if (!option) return;
     const handler = this.all().find(({ batchSize, tenant, mixesTenants }) => batchSize && !tenant && !mixesTenants);
     if (!handler) return;
     const cure = handler.priority
       ? 'replace priority with the option tenant, or remove batchSize'
       : 'return that customer from the option tenant';
     throw new HandlerDefinitionError(
-      `Handler "${handler.name}" (${handler.place}): batchSize needs a tenant, because handlers.around sees only the first payload of ` +
+      `Handler "${handler.name}" (${handler.place}): batchSize needs a tenant, because handlers.${option} sees only the first payload of ` +
         `a batch. If it sets a context for a customer, ${cure}. Otherwise, write tenant: 'all'.`,
     );
   }

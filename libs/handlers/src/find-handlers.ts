@@ -10,6 +10,7 @@ import {
   laneSettingNames,
   moduleNameToken,
   reactionType,
+  type ResolvedOptions,
   type Schedule,
   scheduleDestination,
   tickType,
@@ -24,7 +25,7 @@ import {
   handlerOptions,
   declaredHandlers,
 } from './handler.decorator';
-import { callerOf, isSingleton, type MethodCall, type ProviderWrapper } from './handler-instance';
+import { callerOf, type HandlerProvider, isSingleton, type MethodCall, type ProviderWrapper } from './handler-instance';
 import { ReactionEvent, readReactionEvent } from './reaction-event';
 import { readSchedule, Scheduled } from './scheduled';
 
@@ -62,6 +63,8 @@ export interface Handler {
   readonly latestOnly: ((payload: unknown) => unknown) | undefined;
   readonly dedupeKey: ((payload: unknown) => unknown) | undefined;
   readonly dedupeUntil: DeliveryHandlerOptions['dedupeUntil'];
+  /** Whether tenants share the keys of `dedupeKey` and `latestOnly`. */
+  readonly keys: DeliveryHandlerOptions['keys'];
   /** How long after the event the handler runs, in ms. */
   readonly delay: number | undefined;
   readonly notBefore: ((payload: unknown) => unknown) | undefined;
@@ -97,7 +100,7 @@ export interface BuiltInHandler extends HandlerDeclaration, Pick<Handler, 'subje
  */
 export function findHandlers(
   discovery: DiscoveryService,
-  module: string | undefined,
+  { name: module, handlers }: Partial<Pick<ResolvedOptions, 'name' | 'handlers'>>,
   kind = deliveryHandlerKind,
   builtIn?: BuiltInHandler,
 ): Map<string, Handler> {
@@ -116,13 +119,10 @@ export function findHandlers(
     seen.add(provider.instance);
     const className = prototype.constructor.name;
     for (const declared of declaredHandlers(prototype, kind)) {
-      const handler = buildHandler(
-        declared,
-        className,
-        (provider.instance as object | null) ?? prototype,
-        kind,
+      const handler = buildHandler(declared, className, (provider.instance as object | null) ?? prototype, kind, {
         provider,
-      );
+        request: handlers?.request,
+      });
       if (!modules.includes(handler.module)) throw unknownModuleError(handler, kind);
       if (handler.module !== module) continue;
       const other = found.get(handler.name);
@@ -138,7 +138,7 @@ export function findHandlers(
  * instantiates later, or of the token for which a factory runs in each request. A mock has none of these, and so has no
  * handlers.
  */
-function decoratedPrototypeOf(provider: ProviderWrapper, kind: HandlerKind): object | undefined {
+export function decoratedPrototypeOf(provider: ProviderWrapper, kind: HandlerKind): object | undefined {
   const { instance, metatype, token } = provider;
   const isDecorated = (candidate: unknown): candidate is object =>
     typeof candidate === 'object' && !!candidate && declaredHandlers(candidate, kind).length > 0;
@@ -169,7 +169,7 @@ function buildHandler(
   className: string,
   instance: object,
   kind: HandlerKind,
-  provider?: ProviderWrapper,
+  provided?: HandlerProvider,
 ): Handler {
   const options: Partial<DeliveryHandlerOptions<never>> = declaredOptions ?? {};
   const place = `${className}.${String(method)}`;
@@ -225,6 +225,7 @@ function buildHandler(
       throw new HandlerDefinitionError(`${subject}: ${one} cannot be combined with ${other}, because ${reason}.`);
     }
   }
+  checkKeys(read, subject);
   if (kind === deliveryHandlerKind) requireBatchRetries(read, subject);
   if (typeof Reflect.get(instance, method) !== 'function') {
     throw new HandlerDefinitionError(`${subject}: this is not a method. Move the decorator to one.`);
@@ -248,8 +249,28 @@ function buildHandler(
       place: optionPath,
       settings: { ...Object.fromEntries(laneSettingNames.map((name) => [name, options[name]])), ...laneDefaults },
     },
-    call: callerOf(instance, method, provider),
+    call: callerOf(read.name, instance, method, provided),
   };
+}
+
+/**
+ * Throws unless a handler says whether its tenants share keys, exactly if that matters. There is no default, because a
+ * tenant may be a customer with its own ids, or only a provider.
+ */
+function checkKeys(options: Pick<Handler, 'keys' | 'tenant' | 'dedupeKey' | 'latestOnly'>, subject: string): void {
+  const refuse = definitionErrorThrower(subject);
+  const keyOption = options.tenant && (['dedupeKey', 'latestOnly'] as const).find((name) => options[name]);
+  if (keyOption && !options.keys) {
+    refuse(
+      `tenant with ${keyOption} needs keys. Write keys: 'perTenant' if two tenants can have the same key, such as an ` +
+        "order number. Write keys: 'shared' if a key means the same for all tenants, or to match the keys that are already stored",
+    );
+  }
+  if (!keyOption && options.keys) {
+    refuse(
+      'keys is only for a handler with a tenant function and dedupeKey or latestOnly. Ordering keys are always shared. Remove it',
+    );
+  }
 }
 
 /** Throws if a handler with `batchSize` doesn't say whether retries share calls. Either default could harm it. */

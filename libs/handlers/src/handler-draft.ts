@@ -77,13 +77,16 @@ export function handlerDraft(
   const keyOption = handler.latestOnly ? 'latestOnly' : 'orderingKey';
   const recordedAt = occurredAt?.getTime() ?? Date.now();
   const dueAt = delay ? new Date(recordedAt + delay) : notBefore;
+  const keyOwner = handler.keys === 'perTenant' ? tenant : undefined;
+  const orderingKeyOwner = handler.latestOnly && keyOwner;
+  const isSecret = source.messages !== undefined;
   return {
     destination: source.destination,
     payload,
     lane: name,
-    ...(key !== undefined && { orderingKey: storedKey(name, keyOption, key, source.messages !== undefined) }),
+    ...(key !== undefined && { orderingKey: storedKey(name, keyOption, key, isSecret, orderingKeyOwner) }),
     ...(dedupeKey !== undefined && {
-      dedupeKey: storedDedupeKey(name, dedupeKey),
+      dedupeKey: storedDedupeKey(name, dedupeKey, keyOwner),
       dedupeDigest: dedupeDigests[dedupeUntil],
     }),
     ...(tenant !== undefined && { tenant: storedTenant(name, tenant) }),

@@ -1,6 +1,7 @@
-import { ContextIdFactory, type DiscoveryService, ModuleRef } from '@nestjs/core';
-import { REQUEST_CONTEXT_ID } from '@nestjs/core/router/request/request-constants';
+import { type DiscoveryService, ModuleRef } from '@nestjs/core';
+import type { RequestOfHandler } from '../../queue/src';
 import type { Handling } from './handler.decorator';
+import { createRequest, openContext } from './handler-request';
 
 /** Nest's wrapper of a provider or controller, as `DiscoveryService` returns it. */
 export type ProviderWrapper = ReturnType<DiscoveryService['getProviders']>[number];
@@ -11,23 +12,12 @@ export type MethodCall = (payload: unknown, handling: Handling<unknown>) => unkn
 /** An instance of a class with handlers. */
 type Methods = Record<string | symbol, MethodCall>;
 
-/**
- * The fields of an HTTP request that say who is asking, and for what. Reading one from the `REQUEST` of an attempt
- * throws, because `request.user?.tenantId` would otherwise drop the filter of a query in silence.
- */
-const refusedFields: PropertyDescriptorMap = Object.fromEntries(
-  ['user', 'headers', 'params', 'query', 'body', 'cookies', 'session'].map((field) => [
-    field,
-    {
-      get(): never {
-        throw new TypeError(
-          `REQUEST has no "${field}" in a handler, because it is the Handling of the attempt and no HTTP request. ` +
-            "Put the value into the event's payload, and read it from REQUEST.delivery.payload.",
-        );
-      },
-    },
-  ]),
-);
+/** What Nest needs to create a handler's class for an attempt. */
+export interface HandlerProvider {
+  readonly provider: ProviderWrapper;
+  /** The option `handlers.request`. */
+  readonly request: RequestOfHandler | undefined;
+}
 
 /** Whether Nest creates one instance of a provider for the whole application. */
 export const isSingleton = (provider: ProviderWrapper): boolean =>
@@ -37,22 +27,35 @@ export const isSingleton = (provider: ProviderWrapper): boolean =>
  * Returns the function that calls a method of a handler's class. It looks the method up for each call, so that spies
  * and decorators that wrap it later take effect.
  *
- * @param provider undefined for a handler that a library brings
+ * @param provided undefined for a handler that a library brings
  */
-export function callerOf(instance: object, method: string | symbol, provider?: ProviderWrapper): MethodCall {
+export function callerOf(
+  name: string,
+  instance: object,
+  method: string | symbol,
+  provided?: HandlerProvider,
+): MethodCall {
   // Nest knows a provider's dependencies only once it has resolved them, and handlers can be discovered before that.
   return (payload, handling) =>
-    !provider || isSingleton(provider)
+    !provided || isSingleton(provided.provider)
       ? (instance as Methods)[method]!(payload, handling)
-      : resolveForAttempt(provider, handling).then((created) => created[method]!(payload, handling));
+      : resolveForAttempt(name, provided, payload, handling).then((created) => created[method]!(payload, handling));
 }
 
-/** Creates a provider and its request-scoped dependencies in a new context, whose `REQUEST` is `handling`. */
-function resolveForAttempt({ host, token }: ProviderWrapper, handling: Handling<unknown>): Promise<Methods> {
-  const contextId = ContextIdFactory.create();
-  // `ContextIdFactory.getByRequest` finds the context under this key, as it does for an HTTP request.
-  Object.defineProperties(handling, { ...refusedFields, [REQUEST_CONTEXT_ID]: { value: contextId } });
-  const moduleRef = host!.getProviderByKey<ModuleRef>(ModuleRef).instance;
-  moduleRef.registerRequestByContextId(handling, contextId);
-  return moduleRef.resolve(token, contextId, { strict: true });
+/** Creates a provider and its request-scoped dependencies for one attempt. */
+async function resolveForAttempt(
+  handler: string,
+  { provider, request }: HandlerProvider,
+  argument: unknown,
+  handling: Handling<unknown>,
+): Promise<Methods> {
+  const moduleRef = provider.host!.getProviderByKey<ModuleRef>(ModuleRef).instance;
+  // A class that is only transient has no `REQUEST`.
+  if (provider.isDependencyTreeStatic()) return moduleRef.resolve(provider.token, undefined, { strict: true });
+  const { delivery, attempt, event, message } = handling;
+  // A batch's argument is a list, but its event has the first payload.
+  const payload = event ? event.payload : argument;
+  const supplied = await request?.({ handler, payload, delivery, attempt, event, message });
+  const contextId = openContext(moduleRef, createRequest(handling, supplied), provider.isDependencyTreeDurable());
+  return moduleRef.resolve(provider.token, contextId, { strict: true });
 }

@@ -19,8 +19,8 @@ export interface Handling<Tx = undefined> {
   /** The transaction that commits together with the delivery's success, if the handler has `transactional: true`. */
   readonly tx: Tx;
   /**
-   * Aborts after `sendTimeout`, and at the end of the grace period when the application shuts down. A handler that
-   * notices this runs again, unless it returns an outcome such as `succeeded()`.
+   * Aborts after `sendTimeout`, and at the end of the grace period when the application shuts down. A handler that may
+   * have stopped because of this runs again, unless it returns an outcome such as `succeeded()`.
    */
   readonly signal: AbortSignal;
   /** The delivery being handled. Its `id` is the same on every attempt, so it can serve as an idempotency key. */
@@ -73,7 +73,7 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
   /**
    * A newer event with the same key replaces one that still waits or has failed. The last one always runs, and never
    * beside or before an older one. With `delay`, it debounces. Return null for an event that replaces nothing. Not with
-   * `orderingKey`.
+   * `orderingKey`, or for received webhooks.
    */
   readonly latestOnly?: (payload: Payload) => string | number | null | undefined;
   /**
@@ -86,13 +86,19 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
    * succeeded, failed or been cancelled. Default: `'deleted'`.
    */
   readonly dedupeUntil?: 'ended' | 'deleted';
+  /**
+   * Required if a `tenant` function meets `dedupeKey` or `latestOnly`. With `'perTenant'`, each tenant has its own
+   * keys. With `'shared'`, a key means the same for all tenants. Ordering keys are always shared.
+   */
+  readonly keys?: 'perTenant' | 'shared';
   /** Runs the handler this long after the event, such as `'1h'`. Not with `notBefore` or `orderingKey`. */
   readonly delay?: Duration;
   /** Runs the handler at this time. Return null or a past time to run it now. Not with `delay` or `orderingKey`. */
   readonly notBefore?: (payload: Payload) => Date | null | undefined;
   /**
    * The customer that an event belongs to, in up to 150 characters. Tenants share the handler's slots, and operators
-   * search for them. With `batchSize` and `handlers.around`, it is required, and `'all'` lets customers share a call.
+   * search for them. With `batchSize` and `handlers.around` or `handlers.request`, it is required, and `'all'` lets
+   * customers share a call.
    */
   readonly tenant?: ((payload: Payload) => string | number | null | undefined) | 'all';
   /**
@@ -176,6 +182,7 @@ export const handlerOptions = {
   latestOnly: payloadFunctionRule('latestOnly: (payload) => payload.productId'),
   dedupeKey: payloadFunctionRule('dedupeKey: (payload) => payload.orderId'),
   dedupeUntil: oneOf<'ended' | 'deleted'>('ended', 'deleted'),
+  keys: oneOf<'perTenant' | 'shared'>('perTenant', 'shared'),
   delay: duration(0, '3650d'),
   notBefore: payloadFunctionRule('notBefore: (payload) => new Date(payload.startsAt)'),
   tenant: like<((payload: unknown) => unknown) | 'all'>(

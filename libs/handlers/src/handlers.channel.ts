@@ -27,6 +27,7 @@ import { type Handler, sendersOf, type Source } from './find-handlers';
 import { draftsOf, handlerNames } from './handler-draft';
 import { rulesByHandler } from './handler-rules';
 import type { HandlerRunner } from './handler-runner';
+import type { LateReturns } from './late-returns';
 import { detectPoolTimeout } from './pool-timeout';
 import { TransactionLimit } from './transaction-limit';
 
@@ -84,6 +85,7 @@ export class HandlersChannel implements ChannelHandler {
     private readonly timeoutOf: (handler: string) => number,
     private readonly runner: HandlerRunner,
     pool: TransactionPool,
+    private readonly lateReturns: LateReturns,
   ) {
     nameDeliveries(this, {
       namesOf: (draft) => ({ ...handlerNames(handlersChannel, draft), message_id: this.messageIdOf(draft) }),
@@ -132,7 +134,7 @@ export class HandlersChannel implements ChannelHandler {
         work: (opened) =>
           handler.transactional
             ? this.callInTransaction(handler, opened, delivery, attempt, takePlace)
-            : callHandler(handler, opened, delivery, attempt),
+            : callHandler(handler, opened, delivery, attempt, { lateReturns: this.lateReturns }),
       });
     const mayWaitFirst = handler.transactional && this.runner.hasAround;
     return mayWaitFirst ? this.aroundWaits.run(handler.name, delivery, attempt, run) : run();
@@ -193,7 +195,7 @@ export class HandlersChannel implements ChannelHandler {
           attempt,
           (tx) => {
             onBegun();
-            return callHandler(handler, opened, delivery, attempt, tx);
+            return callHandler(handler, opened, delivery, attempt, { tx });
           },
           handler.isolation,
         ),

@@ -1,6 +1,6 @@
-// A handler gets its own signal, which notes whether the handler has learned of the abort. Only then does a plain
-// return count as unfinished. If every late return did, a slow handler would repeat for days. A listener that a library
-// never removes looks like the handler's own, and only that of `fetch` is recognized.
+// After a timeout, a plain return counts as unfinished only if the handler has learned of the abort. If every late return
+// did, a slow handler would repeat for days. A listener that a library never removes looks like the handler's own, so
+// `LateReturns` bounds what it costs. Only that of Node's `fetch` is recognized.
 import { getEventListeners } from 'node:events';
 
 /**
@@ -9,23 +9,24 @@ import { getEventListeners } from 'node:events';
  */
 export class WatchedSignal {
   readonly signal: AbortSignal;
-  /** Whether the handler has read `aborted` as true, got the error of `throwIfAborted`, or had its listener called. */
-  isAbortNoticed = false;
+  /** Whether the handler has read `aborted` as true, or got the error of `throwIfAborted`. */
+  isAbortRead = false;
+  /** Whether the abort has called a listener, which may be the handler's own or one that a library has left behind. */
+  isListenerCalled = false;
 
   /** @param source the signal of the attempt. The module's own code reads it too, so it can't be watched */
   constructor(source: AbortSignal) {
     const controller = new AbortController();
     const { signal } = controller;
     const readAborted = (): boolean => {
-      this.isAbortNoticed ||= source.aborted;
+      this.isAbortRead ||= source.aborted;
       return source.aborted;
     };
     const throwIfAborted = (): void => {
       if (readAborted()) throw source.reason;
     };
     const abort = (): void => {
-      const hasOwnListener = getEventListeners(signal, 'abort').some((listener) => !isListenerOfFetch(listener));
-      this.isAbortNoticed ||= hasOwnListener;
+      this.isListenerCalled = getEventListeners(signal, 'abort').some((listener) => !isListenerOfFetch(listener));
       controller.abort(source.reason);
     };
     if (source.aborted) abort();

@@ -67,7 +67,6 @@ export { channelInWords, deliveriesInWords, durationText } from './core/delivery
 export { lastRun } from './core/delivery/last-run';
 export {
   cancelled,
-  claimLostKind,
   committedEarlyKind,
   copyDeferredKind,
   failed,
@@ -83,6 +82,7 @@ export {
   skipped,
   succeeded,
   unnamedKind,
+  timeoutKind,
 } from './core/delivery/outcome';
 export { byId, unfinished, unleased } from './core/delivery/row';
 export {
@@ -138,7 +138,7 @@ export { framesOf, frameText } from './core/thrown/stack-frames';
 export { causesOf, classNameOf, isError, propertyOf } from './core/thrown/thrown';
 
 // Options
-export type { AroundHandler } from './core/options/around-handler';
+export type { AroundHandler, RequestOfHandler } from './core/options/around-handler';
 export type { ChannelSettings, LaneSettings, RetentionSettings, RetrySettings } from './core/options/channel-settings';
 export { markCommandProcess } from './core/options/command-process';
 export { parseDatabaseUrl } from './core/options/connection-rule';
@@ -359,7 +359,6 @@ export {
   slotOf,
 } from './workers/send/own-waits';
 export {
-  abortOfOpenAttempt,
   deliveriesOfCall,
   endOfAttempt,
   isPastExpiry,

@@ -15,7 +15,7 @@ it('says why the deliveries of a tenant wait, and calls that planned', async () 
   const options = { tenant, perSecondPerTenant: 1 / 3_600, lateAfter: '1d' } as const;
   const served = await serve(database, [
     handlerOf(edited, { name: 'prices', ...options }),
-    handlerOf(edited, { name: 'stock', latestOnly, ...options }),
+    handlerOf(edited, { name: 'stock', latestOnly, keys: 'shared', ...options }),
   ]);
   ({ app } = served);
   const open = (path: string) => ServedPage.open(served.url + path, 'operator=grace');

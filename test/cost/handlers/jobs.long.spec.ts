@@ -85,7 +85,7 @@ it.each(['after', 'between'])(
 
 describe.each([
   ['without keys', {}],
-  ['with latestOnly', { latestOnly }],
+  ['with latestOnly', { latestOnly, keys: 'shared' as const }],
 ])('%s', (_, keyed) => {
   const handlers = ['index', 'other'].map((name) =>
     name === 'index' ? handlerOf(edited, { name, tenant, notBefore, ...keyed }) : handlerOf(orderPaid, { name }),

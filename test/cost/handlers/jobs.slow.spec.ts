@@ -21,7 +21,7 @@ it('a handler without these options takes one claim and one settle per event', a
   const { all } = watchStatements();
   const handlers = [
     handlerOf(orderPaid, { name: 'plain' }),
-    handlerOf(edited, { name: 'index', tenant, latestOnly, perSecond: 1 }),
+    handlerOf(edited, { name: 'index', tenant, latestOnly, keys: 'shared', perSecond: 1 }),
     handlerOf(edited, { name: 'quotes', priority: () => 1 }),
   ];
   const app = await fixture.start(handlers, {

@@ -48,6 +48,14 @@ export class Jobs {
   })
   feed(): void {}
 
+  @DeliveryHandler(productEdited, {
+    name: 'shop-index',
+    tenant: (event) => event.shopId,
+    latestOnly: (event) => event.productId,
+    keys: 'perTenant',
+  })
+  indexForShop(): void {}
+
   @DeliveryHandler(productEdited, { name: 'thumbnails', tenant: (event) => event.shopId })
   resize(): void {}
 

@@ -59,7 +59,7 @@ describe.each([
       outcome: ['no_account', { transactional: true }],
       commit: ['committed_early', { transactional: true }, (__, { tx }) => tx.query('COMMIT')],
       ordered: ['no_account', { orderingKey: ({ id }) => id }],
-      latest: ['no_account', { latestOnly: ({ id }) => id, tenant: () => 'acme' }],
+      latest: ['no_account', { latestOnly: ({ id }) => id, tenant: () => 'acme', keys: 'perTenant' }],
       expired: ['expired', { maxAge: '1m' }],
       crashed: ['crashed', {}],
     };

@@ -8,7 +8,7 @@ import { type BullMqSettings, onBullMq } from './on-bullmq';
 import { type HandlerSettings, onDeliveries } from './on-deliveries';
 
 // Each row of the manual's translation from BullMQ runs one program on both queues. The rows that need BullMQ Pro
-// (batches, groups and their rates) are missing, because it isn't public.
+// (batches, groups and their rates) are missing, because it isn't public. So are those about Nest's scopes, which request-scope.slow.spec.ts covers.
 
 interface Row {
   readonly bullMq: BullMqSettings;

@@ -19,7 +19,7 @@ const dedupeKey = ({ key }: Job) => key;
 const companions = {
   orderingKey: { orderingKey: () => 'all' },
   delay: { delay: '1h' },
-  tenant: { tenant: ({ n }: Job) => n },
+  tenant: { tenant: ({ n }: Job) => n, keys: 'shared' },
   priority: { priority: () => 1 },
   batchSize: { batchSize: 10, batchRetries: false },
 };

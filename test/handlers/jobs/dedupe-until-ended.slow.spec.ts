@@ -25,7 +25,7 @@ const untilEnded = { dedupeKey: ({ key }: Job) => key, dedupeUntil: 'ended' } as
 const companions = {
   orderingKey: { orderingKey: () => 'all' },
   delay: { delay: '1h' },
-  tenant: { tenant: ({ n }: Job) => n },
+  tenant: { tenant: ({ n }: Job) => n, keys: 'shared' },
   priority: { priority: ({ n }: Job) => 9 - n },
   batchSize: { batchSize: 10, batchRetries: false },
   transactional: { transactional: true },

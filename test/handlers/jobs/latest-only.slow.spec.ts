@@ -21,10 +21,14 @@ let ran: number[];
 beforeEach(() => void (ran = []));
 
 const index = (run: (edit: Edit) => unknown = () => undefined) =>
-  handlerOf(edited, { name: 'index', latestOnly, notBefore, tenant, recipient: ({ id }) => ({ id }) }, (event) => {
-    ran.push(event.version);
-    return run(event);
-  });
+  handlerOf(
+    edited,
+    { name: 'index', latestOnly, notBefore, tenant, keys: 'shared', recipient: ({ id }) => ({ id }) },
+    (event) => {
+      ran.push(event.version);
+      return run(event);
+    },
+  );
 const states = async () => (await fixture.deliveries()).map(({ status, error }) => error ?? status);
 const failsFirst = ({ version }: Edit) => version === 1 && failed('refused');
 const withoutPolls = { pollInterval: '1h', wakeUps: true } as const;

@@ -9,7 +9,7 @@ import { record } from '../../support/fixture';
 const fixture = useHandlers();
 
 it('says when a reminder runs and what replaced it, and counts neither as waiting or failed', async () => {
-  const providers = [handlerOf(edited, { name: 'reminder', latestOnly, notBefore, tenant })];
+  const providers = [handlerOf(edited, { name: 'reminder', latestOnly, notBefore, tenant, keys: 'perTenant' })];
   const app = fixture.keep(
     await startDashboardApp(fixture.database.url, { providers, deliveries: { imports: [DeliveriesTestingModule] } }),
   );

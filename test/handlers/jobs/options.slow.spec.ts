@@ -102,7 +102,7 @@ it('debounces received messages, and fails only the delivery of one that a funct
   const ran: unknown[] = [];
   const index = handlerOf(
     received<Edit>('orders'),
-    { name: 'index', latestOnly, tenant, delay: '1h' },
+    { name: 'index', latestOnly, tenant, keys: 'shared', delay: '1h' },
     ({ version }, { delivery }) => ran.push([version, delivery.tenant]),
   );
   const app = fixture.keep(await startInboxApp(fixture.database.url, [index], byHand));

@@ -20,7 +20,7 @@ let isEditing = false;
 // It writes the version of its event outside any transaction, so nothing but the queue keeps a copy from going back.
 const copy = handlerOf(
   edited,
-  { name: 'copy', latestOnly, tenant, retry: { first: 100, max: 200 } },
+  { name: 'copy', latestOnly, tenant, keys: 'shared', retry: { first: 100, max: 200 } },
   async ({ id, version }) => {
     await sleep(below(4) === 0 ? below(600) : below(10));
     const fate = below(10);

@@ -10,7 +10,7 @@ it('applies the options to the events of another application, and counts the del
   const ran: unknown[] = [];
   const index = handlerOf(
     edited,
-    { name: 'index', latestOnly, tenant, delay: '1h', perSecond: 5 },
+    { name: 'index', latestOnly, tenant, keys: 'shared', delay: '1h', perSecond: 5 },
     ({ version }, { delivery }) => ran.push([version, delivery.tenant]),
   );
   const worker = await fixture.start('worker', [index], options);
@@ -32,7 +32,7 @@ it('applies the options to the events of another application, and counts the del
 it('does not run an older event after a newer one when its failed preparation is retried', async () => {
   const ran: number[] = [];
   let shop = '';
-  const index = handlerOf(edited, { name: 'index', latestOnly, tenant: () => shop }, ({ version }) =>
+  const index = handlerOf(edited, { name: 'index', latestOnly, tenant: () => shop, keys: 'shared' }, ({ version }) =>
     ran.push(version),
   );
   const worker = await fixture.start('worker', [index], options);

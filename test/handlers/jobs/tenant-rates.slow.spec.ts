@@ -31,7 +31,7 @@ describe('in the testing kit', () => {
     quick: { perSecondPerTenant: 1 / 60, retry: ['1s'] },
     batches: { batchSize: 3, batchRetries: false },
     ordered: { orderingKey: ({ id }) => id[0] },
-    latest: { latestOnly },
+    latest: { latestOnly, keys: 'shared' as const },
     limited: { perSecond: 1 / 20 },
     brief: { maxAge: '90m' },
   } satisfies Record<string, Partial<BatchHandlerOptions<Edit>>>;

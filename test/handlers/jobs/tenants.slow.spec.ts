@@ -13,7 +13,7 @@ const oneEach = (shops: number) => Array.from({ length: shops }, (_, n) => edits
 describe.each([
   ['without a key', {}],
   ['with orderingKey', { orderingKey: latestOnly }],
-  ...longOnly<[string, object]>(['with latestOnly', { latestOnly }]),
+  ...longOnly<[string, object]>(['with latestOnly', { latestOnly, keys: 'shared' }]),
 ])('%s', (_, keyed) => {
   it(`runs 5 events of one tenant long before ${backlogSize} earlier ones of another`, async () => {
     const ran: string[] = [];

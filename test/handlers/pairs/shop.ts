@@ -33,7 +33,7 @@ export const optionsByRow = {
   latestOnly: { ...common, latestOnly: keyOf, notBefore: () => new Date(Date.now() + 600_000) },
   delay: { ...common, delay: '1h', priority: () => 1 },
   dedupeKey: { ...common, dedupeKey: keyOf },
-  dedupeUntil: { ...common, dedupeKey: keyOf, dedupeUntil: 'ended' },
+  dedupeUntil: { ...common, dedupeKey: keyOf, dedupeUntil: 'ended', tenant: ({ tenant }) => tenant, keys: 'perTenant' },
   batchSize: { ...common, batchSize: 10, batchRetries: false },
   perSecondPerTenant: { ...common, tenant: ({ tenant }) => tenant, perSecondPerTenant: 1 / 60 },
 } satisfies Record<string, Options>;

@@ -335,7 +335,7 @@ describe('events keep the order of their commits', () => {
 
   it('when an operator has retried an event between two that were passed over', async () => {
     const tenant = jest.fn(() => '');
-    const old = await rollBack({ ...newest, tenant });
+    const old = await rollBack({ ...newest, tenant, keys: 'shared' });
     const api = await fixture.start('api');
     for (const event of [moved('outdated'), set('a'), set('b', 'other'), moved('newest', 'other')]) {
       await record(api, event);

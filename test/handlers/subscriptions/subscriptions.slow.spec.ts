@@ -124,7 +124,7 @@ describe('a subscribed handler', () => {
   it('counts its delay from the event, and keeps latestOnly and tenant', async () => {
     const worker = await fixture.start(
       'worker',
-      [crm({ delay: '1h', latestOnly: () => 'cart', tenant: () => 'acme' })],
+      [crm({ delay: '1h', latestOnly: () => 'cart', tenant: () => 'acme', keys: 'perTenant' })],
       byHand,
     );
     await record(await fixture.start('api'), paid('old'), paid('new'));

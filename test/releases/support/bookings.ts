@@ -1,6 +1,7 @@
 // The part of the shop that subscribes, reminds and gets a replay. It runs on 1.1.0 and later.
 import { Injectable, type Type } from '@nestjs/common';
 import { deliveryEvent, DeliveryHandler } from 'nest-deliveries';
+import { sharedKeys } from '../../support/releases/shared-keys';
 import type { Message } from './fixture';
 
 export interface Booking {
@@ -39,6 +40,7 @@ export function bookings(handled: Message[]): Type {
       latestOnly: guestOf,
       notBefore: ({ minutes }) => new Date(Date.now() + minutes * 60_000),
       tenant: () => 'hotel',
+      ...sharedKeys,
       recipient,
     })
     remind(booking: Booking): void {

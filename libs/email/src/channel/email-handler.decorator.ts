@@ -24,6 +24,7 @@ type Options<Payload> = Pick<
   | 'latestOnly'
   | 'dedupeKey'
   | 'dedupeUntil'
+  | 'keys'
   | 'delay'
   | 'notBefore'
   | 'tenant'

@@ -1,5 +1,12 @@
 import { NamedSql } from '../database/connections/named-sql';
 
+/** Selects the deliveries that have had an attempt with this error since their last retry. $1 ids · $2 error */
+export const findWithErrorSql = (schema: string): string => `
+SELECT d.id FROM ${schema}.deliveries d
+ WHERE d.id = ANY ($1::uuid[])
+   AND (SELECT bool_or(a.error = $2) FROM ${schema}.delivery_attempts a
+         WHERE a.delivery_id = d.id AND a.number > d.attempts_at_retry)`;
+
 // The column for the progress of a delivery is named after its first use.
 
 /** Reads how far the earlier attempts of a delivery have got. $1 id */

@@ -3,7 +3,13 @@ import type { Receipt } from '../core/delivery/outcome';
 import type { Sql, SqlValues } from '../database/connections/named-sql';
 import type { Reactions } from '../recording/reactions/reactions';
 import { callOf, storedNumberOf } from '../workers/send/running-attempt';
-import { correctFailureSql, markUnansweredSql, readProgressSql, storeProgressSql } from './attempt-seam.sql';
+import {
+  correctFailureSql,
+  findWithErrorSql,
+  markUnansweredSql,
+  readProgressSql,
+  storeProgressSql,
+} from './attempt-seam.sql';
 
 /** Runs a named statement on the connections of the workers. */
 type QueryForSend = <Row extends object, Name extends string = never>(
@@ -19,6 +25,13 @@ export class AttemptSeam {
     private readonly reactions: Reactions,
     private readonly queryForSend: QueryForSend,
   ) {}
+
+  /** Returns the ids of the deliveries that have had an attempt with this error since an operator last retried them. */
+  async findWithError(ids: readonly string[], error: string): Promise<Set<string>> {
+    const sql = findWithErrorSql(this.schema);
+    const rows = await this.queryForSend<{ id: string }>('deliveries_with_error', sql, [ids, error]);
+    return new Set(rows.map(({ id }) => id));
+  }
 
   /** Reads what {@link storeProgress} has stored. Returns undefined if the attempt doesn't run in a worker. */
   async readProgress<Progress extends object>(attempt: Attempt): Promise<Progress | undefined> {

@@ -11,6 +11,7 @@ import {
   skipped,
 } from 'nest-deliveries';
 import { eventType, WebhookKeyring, WebhooksModule } from 'nest-deliveries/webhooks';
+import { sharedKeys } from '../../../support/releases/shared-keys';
 import type { Server } from '../driver/server';
 import { defaults, type LanePlan, type Plan } from '../plan';
 
@@ -118,6 +119,7 @@ function handlerOf(lane: LanePlan, settings: ApplicationSettings): Type {
     dedupeKey: lane.dedupeKeys ? ({ dedupeKey }: Payload) => dedupeKey : undefined,
     dedupeUntil: lane.dedupeKeys ? 'ended' : undefined,
     tenant: lane.tenants ? ({ tenant }: Payload) => tenant : undefined,
+    ...(lane.tenants && ((lane.latestOnly && keyOf) || lane.dedupeKeys) ? sharedKeys : {}),
     priority: lane.priorities ? ({ priority }: Payload) => priority : undefined,
     ...settings.handlerOptions,
   });

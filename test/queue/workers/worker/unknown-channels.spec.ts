@@ -93,7 +93,8 @@ test('a channel loaded by LazyModuleLoader is reported, because nothing is recor
   app = await fixture.start([mail.type], { listen: false });
   const lines = captureLog();
   await app.module.get(LazyModuleLoader).load(() => LazyModule);
-  const sentence = /^Channel class Scripted was loaded after startup and is not used\. Import its module in the root/;
+  const sentence =
+    /^The class Scripted was loaded after startup, so it gets no deliveries\. Import its module in the root/;
   await until('it is logged', () => lines.some((line) => sentence.test(line)));
   expect(await readiness()).toMatchObject({ status: 'degraded', degraded: [expect.stringMatching(sentence)] });
   await expect(enqueue(app, fax, [{}])).rejects.toThrow(/Modules loaded by LazyModuleLoader are too late/);

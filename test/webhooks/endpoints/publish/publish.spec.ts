@@ -205,7 +205,7 @@ describe('data with instances of classes', () => {
     class Session {
       account = new Account();
       toJSON(): object {
-        return { account: { ...this.account } };
+        return { account: structuredClone(this.account) };
       }
     }
     for (const data of [new Account(), { list: [Object.assign(new Account(), { token: undefined })] }, new Session()]) {

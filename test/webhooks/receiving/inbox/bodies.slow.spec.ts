@@ -1,6 +1,5 @@
 import { randomUUID } from 'node:crypto';
 import { Logger } from '@nestjs/common';
-import { DeliveryOperations } from 'nest-deliveries';
 import { received } from 'nest-deliveries/webhooks';
 import { useApp } from '../../../support/fixture';
 import { handlerOf } from '../../../support/handlers/handlers';
@@ -18,7 +17,7 @@ const shop = fixture.share(async () => {
     },
     providers: [
       handlerOf(received('shop', 'paid'), { name: 'paid' }, keep),
-      handlerOf(received<{ id: string }>('shop', 'changed'), { name: 'latest', latestOnly: ({ id }) => id }, keep),
+      handlerOf(received<{ id: string }>('shop', 'changed'), { name: 'ordered', orderingKey: ({ id }) => id }, keep),
       handlerOf(received('shop', 'own', { parse: ownParser }), { name: 'own' }, keep),
     ],
   });
@@ -49,13 +48,10 @@ describe('integers beyond the safe range', () => {
     expect(payloads).toEqual([expected]);
   });
 
-  it('are different keys for latestOnly', async () => {
-    const operations = shop().get(DeliveryOperations);
-    await operations.pause({ channel: 'handlers' }, { actor: 'ada' });
+  it('are different ordering keys', async () => {
     for (const id of ['700000000000000101', '700000000000000102']) await post(`{"id":${id}}`, undefined, 'changed');
-    await operations.resume({ channel: 'handlers' }, { actor: 'ada' });
     await fixture.ended();
-    expect(new Set(payloads)).toEqual(new Set([{ id: '700000000000000101' }, { id: '700000000000000102' }]));
+    expect(new Set((await fixture.rows()).map(({ ordering_key }) => ordering_key)).size).toBe(2);
   });
 });
 

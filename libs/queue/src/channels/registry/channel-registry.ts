@@ -60,12 +60,21 @@ type DeclareChannel = () => ChannelDeclaration | undefined;
 /** The members of a channel that describe its deliveries and receivers to operators. */
 export type OperatorHooks = Pick<ChannelHandler, 'forOperators' | 'receiverNames'>;
 
+/** The handlers that Nest has created after startup, for example with `LazyModuleLoader`. */
+interface LateHandlers {
+  classNames(): string[];
+  /** Throws if one of them would miss an event of this type. */
+  refuse(field: 'type', type: string): void;
+}
+
 /**
  * Finds all channels of the application among its providers, and looks them up. A factory may use the queue while Nest
  * is still creating providers, so the list stays provisional until {@link complete}.
  */
 @Injectable()
 export class ChannelRegistry {
+  /** Set by the library of handlers. */
+  lateHandlers: LateHandlers | undefined;
   private readonly options: ResolvedOptions;
   private readonly byName = new Map<string, Channel>();
   private readonly byClass = new Map<unknown, Channel>();
@@ -135,12 +144,14 @@ export class ChannelRegistry {
   }
 
   /**
-   * Checks that an event may already be recorded, while Nest is still creating providers.
+   * Checks that no channel or handler would miss an event of this type, because Nest has not created it yet, or has
+   * created it after startup.
    *
-   * @throws ChannelDefinitionError if a channel or handler that doesn't exist yet would miss an event of this type
+   * @throws ChannelDefinitionError, HandlerDefinitionError
    */
-  checkEarlyEvent(type: string): void {
-    if (!this.isComplete) this.earlyEvents.admit(type, this.eventReceiverNames(type));
+  checkReceiversOf(type: string): void {
+    if (this.isComplete) this.lateHandlers?.refuse('type', type);
+    else this.earlyEvents.admit(type, this.eventReceiverNames(type));
   }
 
   /**
@@ -305,8 +316,8 @@ export class ChannelRegistry {
   }
 
   /**
-   * Names of channel classes that Nest created after startup, for example with `LazyModuleLoader`. Nothing is recorded
-   * or sent for them.
+   * Names of the classes of channels and handlers that Nest created after startup, for example with `LazyModuleLoader`.
+   * Nothing is recorded or sent for them.
    */
   lateClasses(): readonly string[] {
     const providers = this.discovery.getProviders();
@@ -319,7 +330,7 @@ export class ChannelRegistry {
         names: [...new Set(late.map(({ target }) => target.name))],
       };
     }
-    return this.lateClassCache.names;
+    return [...new Set([...this.lateClassCache.names, ...(this.lateHandlers?.classNames() ?? [])])];
   }
 
   /**

@@ -45,10 +45,10 @@ export class UnwantedEvents {
    * Checks a recorded event, and queues its type for a log line if the first such event caused no delivery.
    *
    * @param count how many drafts and queries the channels returned for the event
-   * @throws ChannelDefinitionError during startup, if a channel could not be asked yet
+   * @throws ChannelDefinitionError, HandlerDefinitionError if a channel or handler could not be asked
    */
   checkEvent(type: string, count: number): void {
-    this.channels.checkEarlyEvent(type);
+    this.channels.checkReceiversOf(type);
     if (count > 0) this.unwantedTypes.delete(type);
     if (this.checkedTypes.has(type) || this.checkedTypes.size >= maxCheckedEventTypes) return;
     this.checkedTypes.add(type);

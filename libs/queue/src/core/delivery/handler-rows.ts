@@ -12,7 +12,7 @@ import { digestOf } from './digest';
  * | tenant       | crm, or crm acme    | crm, or crm acme        | crm, or crm acme               | crm                  |
  * | ordering_key | null, or crm/42     | null, or crm/<digest>   | null, or crm/42                | crm, while it queues |
  *
- * With `latestOnly`, the key is `latest only:crm/42`. With `priority`, the tenant is a {@link storedLevel}. A handler's
+ * With `latestOnly`, the key is `latest only:crm/42`, and under `keys: 'perTenant'` it is `latest only:crm/tenant:<digest>/42`. With `priority`, the tenant is a {@link storedLevel}. A handler's
  * name has no space and no slash. Every release reads and writes these formats, and so do the triggers in `migrations`,
  * so they can't change. A succeeded email of 1.3.0 or earlier can have an empty lane and tenant.
  *
@@ -123,6 +123,9 @@ const latestOnlyPrefix = 'latest only:';
  */
 const maxPlainKeyLength = 150;
 
+/** How many hex digits of a tenant's digest stand before its keys. The name itself might not fit the column. */
+const tenantDigestLength = 32;
+
 /** The handler option from which an ordering key comes. */
 type KeyOption = 'orderingKey' | 'latestOnly';
 
@@ -134,15 +137,21 @@ const keyPrefix = (option: KeyOption): string => (option === 'latestOnly' ? late
  * for each other.
  *
  * @param isSecret stores only a digest, for the inbox, whose messages are encrypted
+ * @param tenant the tenant that has this key for itself, under `keys: 'perTenant'`
  */
-export function storedKey(handler: string, option: KeyOption, key: string, isSecret: boolean): string {
+export function storedKey(handler: string, option: KeyOption, key: string, isSecret: boolean, tenant?: string): string {
   const prefix = keyPrefix(option);
-  const needsDigest = isSecret || prefix.length + key.length > maxPlainKeyLength;
-  return `${prefix}${handler}/${needsDigest ? digestOf(key) : key}`;
+  const scope = tenant === undefined ? '' : `tenant:${digestOf(tenant).slice(0, tenantDigestLength)}/`;
+  const needsDigest = isSecret || prefix.length + scope.length + key.length > maxPlainKeyLength;
+  return `${prefix}${handler}/${scope}${needsDigest ? digestOf(key) : key}`;
 }
 
-/** Strips the prefix and the handler's name from a {@link storedKey}, which leaves the handler's key or its digest. */
-export const plainKey = (stored: string | null | undefined): string | undefined => stored?.replace(/^[^/]*\//, '');
+/** Matches what a {@link storedKey} has before the handler's key: the prefix, the handler's name and the tenant. */
+const beforeKeyPattern = new RegExp(`^[^/]*/(tenant:[0-9a-f]{${tenantDigestLength}}/)?`);
+
+/** Returns the handler's key in a {@link storedKey}, or its digest. */
+export const plainKey = (stored: string | null | undefined): string | undefined =>
+  stored?.replace(beforeKeyPattern, '');
 
 /** SQL for the handler's name in a {@link storedKey} from `latestOnly`. */
 export const handlerOfLatestOnlySql = (stored: string): string =>
@@ -205,7 +214,8 @@ export const isLatestOnly = (alias: string): string =>
 // Dedupe keys
 
 /** Returns the column `dedupe_key` for a handler's key. It contains the handler's name, as an ordering key does. */
-export const storedDedupeKey = (handler: string, key: string): string => storedKey(handler, 'orderingKey', key, false);
+export const storedDedupeKey = (handler: string, key: string, tenant?: string): string =>
+  storedKey(handler, 'orderingKey', key, false, tenant);
 
 /**
  * The column `dedupe_digest` of a handler's delivery, by its option `dedupeUntil`. It is constant, because a repeat may

@@ -1,5 +1,5 @@
 import { count, flag, like, type Rule } from '../../../../options/src';
-import type { AroundHandler } from './around-handler';
+import type { AroundHandler, RequestOfHandler } from './around-handler';
 import { type ChannelSettings, requireBoundsInOrder, settingsOfChannel } from './channel-settings';
 import { type OverridesByName, overridesByName } from './handler-overrides';
 
@@ -8,6 +8,12 @@ const aroundRule = like<AroundHandler>(
   (value) => typeof value === 'function',
   'must be a function',
   'Write, for example, around: (attempt, run) => cls.run(run)',
+);
+/** The rule for `handlers.request`, the function that supplies the fields of `REQUEST`. */
+const requestRule = like<RequestOfHandler>(
+  (value) => typeof value === 'function',
+  'must be a function',
+  'Write, for example, request: ({ payload }) => ({ user: { id: payload.userId } })',
 );
 const { sendTimeout, maxAttempts, retry, maxAge } = settingsOfChannel;
 /** The rules for the fields of the module's option `handlers`. */
@@ -18,6 +24,7 @@ const handlersOptionRules = {
   maxAge,
   concurrency: count(1, 10_000),
   around: aroundRule,
+  request: requestRule,
   subscribe: flag,
   structuredErrors: flag,
   byName: overridesByName,
@@ -28,6 +35,11 @@ const handlersOptionRules = {
 type HandlersOption = Pick<ChannelSettings, 'sendTimeout' | 'maxAttempts' | 'retry' | 'maxAge' | 'concurrency'> & {
   /** Wraps each attempt of every handler, also of email handlers, before its transaction begins. */
   readonly around?: AroundHandler | undefined;
+  /**
+   * Returns fields of `REQUEST`, such as `user` and `headers`, for each attempt of a request-scoped handler. It gets
+   * what `around` gets.
+   */
+  readonly request?: RequestOfHandler | undefined;
   /**
    * Whether this application's handlers also get the events that applications without their code record. With true,
    * they get them at once from their first start, and with false never. By default, a handler subscribes once it misses

@@ -55,10 +55,6 @@ export function noteReceipt(attempt: Attempt, receipt: Receipt | undefined): voi
   if (attempt instanceof AttemptInFlight) AttemptInFlight.callOf(attempt).receipt = receipt;
 }
 
-/** Why the attempt's signal has aborted. Undefined if it has not, or if the attempt's result no longer counts. */
-export const abortOfOpenAttempt = (attempt: Attempt): string | undefined =>
-  attempt instanceof AttemptInFlight && !attempt.hasEnded ? attempt.abortedFor : undefined;
-
 /**
  * Resolves when the worker stops waiting for the attempt's result. That is later than the abort of the signal, after
  * which a late result still counts.

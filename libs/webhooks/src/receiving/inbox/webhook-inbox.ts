@@ -121,6 +121,7 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     const { receivers } = this.parts;
     const { log } = receivers;
     try {
+      this.parts.handlers.late.refuse('sender', source);
       const handlers = this.requireHandlers(source);
       const checked = checkMessage(message, receivers.get(source).storeLimit);
       const state = await this.write(handlers, checked);
@@ -202,7 +203,7 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
    * Returns the handlers of each sender. They are looked up on first use, because a consumer may start before this
    * module's hook has run.
    *
-   * @throws WebhookConfigurationError for an unknown sender or a missing keyring
+   * @throws WebhookConfigurationError for an unknown sender, a missing keyring, or `latestOnly` on webhooks
    */
   private handlersBySender(): ReadonlyMap<string, readonly Handler[]> {
     if (this.cachedHandlers) return this.cachedHandlers;
@@ -211,7 +212,8 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     for (const handler of handlers.all()) {
       for (const sender of sendersOf(handler)) {
         // This throws for an unknown sender.
-        receivers.get(sender, `received("${sender}") on ${handler.place}`);
+        const { hasKeys } = receivers.get(sender, `received("${sender}") on ${handler.place}`);
+        if (hasKeys && handler.latestOnly) throw latestOnlyError(handler, sender);
         if (!keyring) {
           throw new WebhookConfigurationError(
             `WebhooksModule: the messages for ${handler.place} are stored encrypted, and there is no keyring. Set keyring: WebhookKeyring.from(…).`,
@@ -224,3 +226,11 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     return found;
   }
 }
+
+/** Creates the error for a handler with `latestOnly` whose sender calls over HTTP, and so in no certain order. */
+const latestOnlyError = ({ name, place }: Handler, sender: string): Error =>
+  new WebhookConfigurationError(
+    `Handler "${name}" (${place}): latestOnly cannot be combined with webhooks from "${sender}", because an older one ` +
+      'can arrive last, and would replace the newer one. Use orderingKey, and compare a version. Or record your own ' +
+      'event, whose handler has latestOnly and fetches the current state.',
+  );

@@ -75,7 +75,7 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
     await withTimeout(stopTimeoutMs, this.loop.stop());
   }
 
-  /** Reports channel classes that were loaded too late, and checks the tables unless the workers have been idle. */
+  /** Reports classes that were loaded too late, and checks the tables unless the workers have been idle. */
   private async checkIfDue(): Promise<void> {
     this.report('late', this.channels.lateClasses().map(lateClassObstacle));
     const pulses = this.workers.pulses();
@@ -144,11 +144,11 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
   }
 }
 
-/** Returns the key and the obstacle for a channel class that was loaded after startup. */
+/** Returns the key and the obstacle for the class of a channel or handler that was loaded after startup. */
 const lateClassObstacle = (name: string): readonly [string, Obstacle] => [
   `late:${name}`,
   {
-    problem: `Channel class ${name} was loaded after startup and is not used.`,
+    problem: `The class ${name} was loaded after startup, so it gets no deliveries.`,
     action: 'Import its module in the root module, not with LazyModuleLoader.',
   },
 ];

@@ -91,8 +91,9 @@ function restoreToJson(plain: unknown, original: unknown, transformer: Transform
 function restrictJson(json: unknown, source: unknown, transformer: Transformer, refuse: Refuse): unknown {
   if (json === source || typeof source !== 'object' || source === null) return json;
   const original = unwrapReference(source) as Members;
-  if (Array.isArray(json))
+  if (Array.isArray(json)) {
     return json.map((element, index) => restrictJson(element, original[index], transformer, refuse));
+  }
   if (Object.prototype.toString.call(json) !== '[object Object]' || isClassInstance(json)) return json;
   const hasRules = isClassInstance(original) && mayHaveRules(original, transformer);
   const shown = hasRules ? shownMembers(original, transformer, refuse) : undefined;
