@@ -57,7 +57,7 @@ it('never scans a table: each statement of operators and clean-up uses an index'
   type Statements = Record<string, [sql: ((schema: string) => string) | NamedSql<string>, values: unknown[]]>;
   const statements: Statements = {
     retry: [retrySql, [ids[0], 'ops', uuid, ['mail'], true]],
-    cancel: [cancelSql(), [id, 'ops', uuid, { mail: 60_000 }, null]],
+    cancel: [cancelSql(), [id, 'ops', uuid, null]],
     show: [showSql, [id]],
     'was abandoned': [wasAbandonedSql, [id]],
     purge: [(schema) => purge(schema).plain.text, [null, 'mail', ['{"accountId": 4711}']]],

@@ -312,6 +312,32 @@ describe('cancel', () => {
     expect(lasted).toBeLessThanOrEqual(Date.now() - began);
   });
 
+  it('stores the real start of an attempt whose lease was renewed, also after a crash', async () => {
+    const channel = scriptedChannel({ name: 'mail', maxAge: '1d', sendTimeout: '20s', lease: '60s' });
+    const send = gate();
+    channel.on('gated', () => send.passed.then(() => succeeded()));
+    await startWith(channel);
+    const ids = [
+      await enqueueOne(app, channel, { script: 'gated' }),
+      await enqueueOne(app, channel, { script: 'gated' }),
+    ];
+    app.workers.wake();
+    await until('both are in flight', () => channel.inFlight().length === 2);
+    const [running, crashed] = await Promise.all(ids.map((id) => app.operations.show(id)));
+
+    await make(running!.id, "lease_expires_at = lease_expires_at + interval '30 s'");
+    await app.operations.cancel(running!.id, { actor });
+    await make(crashed!.id, 'lease_expires_at = clock_timestamp()');
+    app.workers.wake();
+    await until('a claim has taken over', async () => (await rowOf(database, crashed!.id)).attempts === 2);
+    send.open();
+
+    expect(await Promise.all(ids.map(async (id) => (await app.operations.show(id)).attemptRows[0]))).toMatchObject([
+      { outcome: 'cancelled', startedAt: running!.startedAt },
+      { outcome: 'crashed', startedAt: crashed!.startedAt },
+    ]);
+  });
+
   it('makes a retry wait for the lease of the cancelled attempt', async () => {
     const channel = scriptedChannel({ name: 'mail', maxAge: '1d', sendTimeout: '20s', lease: '60s' });
     const send = gate();

@@ -1,6 +1,5 @@
 import {
   cancelLocked,
-  type Channel,
   dedupeKeyTakenBySql,
   lockByIds,
   restartAgeBehindSql,
@@ -52,16 +51,12 @@ export const isChangeableSql = (kind: OperationKind, asOf: string): string =>
     cancel: cancellable(asOf),
   })[kind].replaceAll('d.status', `(d.status || '')`);
 
-/** Returns a JSON object that maps the name of each channel to its `lease` or `maxAge`, for use as an SQL parameter. */
-export const settingByChannelJson = (channels: readonly Channel[], setting: 'lease' | 'maxAge'): string =>
-  JSON.stringify(Object.fromEntries(channels.map((channel) => [channel.name, channel[setting]])));
-
 /**
  * Builds the statement that retries, sends, cancels or restores a batch of deliveries. It skips locked rows, so that it
  * can't deadlock with workers, clean-up or other operators. It returns their ids, so that the caller can try them again
  * with a new snapshot.
  */
-export function changeSql(schema: string, change: BatchChange, channels: readonly Channel[]): Statement {
+export function changeSql(schema: string, change: BatchChange): Statement {
   const { kind } = change;
   const parameters = new Parameters();
   const ids = parameters.add(change.ids, 'uuid[]');
@@ -69,7 +64,7 @@ export function changeSql(schema: string, change: BatchChange, channels: readonl
   const matches = isChangeableSql(kind, asOf);
   const steps = [lockByIds(schema, ids, matches, 'SKIP LOCKED')];
   if (kind === 'cancel') {
-    steps.push(cancelLocked(schema, parameters.add(settingByChannelJson(channels, 'lease'), 'jsonb')));
+    steps.push(cancelLocked(schema));
     // Many batches may cancel deliveries of one key, and only the first needs to write the others.
     if (change.restartAgeBehind) steps.push(restartAgeBehindSql(schema, `d.waiting_since < ${asOf}`, 'SKIP LOCKED'));
   } else if (kind === 'send') steps.push(sendLocked(schema));

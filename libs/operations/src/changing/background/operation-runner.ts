@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
 import {
-  ChannelRegistry,
   codeOf,
   isMissingRight,
   isOutage,
@@ -62,7 +61,6 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
 
   constructor(
     private readonly database: OwnDatabase,
-    private readonly channels: ChannelRegistry,
     private readonly wakeUps: WakeUps,
     private readonly replays: ReplaySteps,
     private readonly queue: Queue,
@@ -184,7 +182,7 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     const slices: SliceRow[] = await run(nextIdsSql(kind), { operation: id, share, limit: maxBatchSize, asOf });
     const ids = slices.flatMap((slice) => slice.ids);
     const change = { kind, ids, asOf, restartAgeBehind };
-    const { text, values } = changeSql(this.queue.schema, change, this.channels.all());
+    const { text, values } = changeSql(this.queue.schema, change);
     const result = ids.length === 0 ? emptyBatchResult : onlyRow(await run<BatchResult>(text, values));
     const { changed, busy, arrived } = result;
     if (slices.length > 0) {

@@ -2,7 +2,6 @@ import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import {
   cancelLocked,
-  ChannelRegistry,
   DeliveryNotFoundError,
   DeliveryStateError,
   type DeliveryStatus,
@@ -24,7 +23,6 @@ import {
   WakeUps,
 } from '../../../../queue/src';
 import { readActor, isUuid, optionalFlag } from '../../core/conditions';
-import { settingByChannelJson } from '../background/change.sql';
 import { auditEntriesSql } from '../../core/sql/audit.sql';
 import { RevivableChannels } from '../../reading/channels/revivable-channels';
 import { throwNotFound } from '../../reading/list/delivery-detail';
@@ -56,14 +54,12 @@ const restartedBehindColumn = ', (SELECT count(*)::integer FROM behind) AS resta
 /**
  * Cancels one pending or failed delivery, with an audit entry.
  *
- * `$leases` has the lease of each channel. If `$lastError` is null, the delivery keeps its error.
+ * If `$lastError` is null, the delivery keeps its error.
  */
-export const cancelSql = ({ restartAgeBehind = false } = {}): NamedSql<
-  'id' | 'actor' | 'auditEventId' | 'leases' | 'lastError'
-> =>
-  new NamedSql(['id', 'actor', 'auditEventId', 'leases', 'lastError'], (schema) => {
+export const cancelSql = ({ restartAgeBehind = false } = {}): NamedSql<'id' | 'actor' | 'auditEventId' | 'lastError'> =>
+  new NamedSql(['id', 'actor', 'auditEventId', 'lastError'], (schema) => {
     const refusal = `CASE WHEN d.status NOT IN ('pending', 'failed') THEN 'ended' END`;
-    const cancel = cancelLocked(schema, '$leases::jsonb', '$lastError::text');
+    const cancel = cancelLocked(schema, '$lastError::text');
     if (!restartAgeBehind) return changeOneDeliverySql(schema, 'cancel', refusal, cancel);
     const change = `${cancel}, ${restartAgeBehindSql(schema, 'true', '')}`;
     return changeOneDeliverySql(schema, 'cancel', refusal, change, restartedBehindColumn);
@@ -120,7 +116,6 @@ const changeTimeoutMs = 10_000;
 @Injectable()
 export class OneDelivery {
   constructor(
-    private readonly channels: ChannelRegistry,
     private readonly revivable: RevivableChannels,
     private readonly database: OwnDatabase,
     private readonly wakeUps: WakeUps,
@@ -146,13 +141,11 @@ export class OneDelivery {
   async cancel(id: string, options: { actor: string; restartAgeBehind?: boolean }): Promise<CancelledDelivery> {
     const actor = readActor(options);
     const restartAgeBehind = optionalFlag(options.restartAgeBehind, 'restartAgeBehind');
-    const leases = settingByChannelJson(this.channels.all(), 'lease');
     const afterSkip = (options as { [skippedOptionKey]?: AfterCancel })[skippedOptionKey];
     const values = {
       id,
       actor,
       auditEventId: uuidv7(),
-      leases,
       lastError: afterSkip ? skippedError : null,
     };
     const row = await this.change(

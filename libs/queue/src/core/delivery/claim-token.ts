@@ -15,9 +15,19 @@ export function newClaimToken(): string {
 /** SQL for the timestamp at the start of the claim token of the delivery `d`. */
 const timeOfToken = `to_timestamp(('x' || left(replace(d.claim_token::text, '-', ''), 12))::bit(48)::bigint / 1000.0)`;
 
+/** SQL condition: the claim token of `d` begins with a time. */
+const hasTimeInToken = `substr(d.claim_token::text, 15, 1) = '7'`;
+
 /**
  * SQL for when the running attempt of `d` was claimed. Null if none runs, or if its token has no time. The time is from
  * the worker's clock, so it is limited to what the database knows to be possible.
  */
-export const runningSince = `CASE WHEN ${isInFlight} AND substr(d.claim_token::text, 15, 1) = '7'
+export const runningSince = `CASE WHEN ${isInFlight} AND ${hasTimeInToken}
   THEN least(now(), greatest(d.due_at, ${timeOfToken})) END`;
+
+/**
+ * SQL for when the attempt of `d` began that a cancel or a crash ends. The end of its lease can't tell that, because
+ * long attempts renew it.
+ */
+export const interruptedAttemptStart = `least(clock_timestamp(), d.lease_expires_at,
+  CASE WHEN ${hasTimeInToken} THEN greatest(d.due_at, ${timeOfToken}) END)`;

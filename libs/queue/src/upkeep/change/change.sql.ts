@@ -1,5 +1,6 @@
 // The queue has the statement for each change (`change.sql`). This library chooses the rows and the audit entry. A
 // change of one delivery waits for its lock, and may send it before its `notBefore`; a change of many does neither.
+import { interruptedAttemptStart } from '../../core/delivery/claim-token';
 import { byId, unfinished } from '../../core/delivery/row';
 import { endHolds } from '../../channels/pause/lane-holds.sql';
 import { plannedAt } from './send-now.sql';
@@ -12,7 +13,8 @@ import { replaceOlderSql } from '../../channels/order/latest-only.sql';
  */
 
 /** The columns of the delivery `d` that a cancel, a retry or a "send now" needs from the rows in `locked`. */
-export const lockedColumns = 'd.id, d.channel, d.ordering_key, d.status, d.claim_token, d.lease_expires_at, d.attempts';
+export const lockedColumns =
+  'd.id, d.channel, d.ordering_key, d.status, d.claim_token, d.lease_expires_at, d.due_at, d.attempts';
 
 /** The end of an UPDATE of deliveries: it limits the update to the rows in `locked`, and returns what has changed. */
 const fromLockedSql = `FROM locked WHERE ${byId('d', 'locked.id')}
@@ -41,10 +43,9 @@ const newestChanged = `
  * row is inserted here, because its worker won't do it: `cancelled`, or `crashed` if the lease had already expired. A
  * cancelled delivery of a `latestOnly` key replaces the older ones, of which one would otherwise run.
  *
- * @param leases SQL for a JSON object with the lease of each channel in ms, to compute when the attempt started
  * @param error SQL for a new `last_error`, or null
  */
-export const cancelLocked = (schema: string, leases: string, error = 'NULL'): string => `changed AS (
+export const cancelLocked = (schema: string, error = 'NULL'): string => `changed AS (
   UPDATE ${schema}.deliveries d
      SET status = 'cancelled', settled_at = clock_timestamp(), claim_token = NULL, parked = false, ${keepLease},
          blocks_key = d.ordering_key IS NOT NULL AND coalesce(d.lease_expires_at > clock_timestamp(), false),
@@ -52,10 +53,8 @@ export const cancelLocked = (schema: string, leases: string, error = 'NULL'): st
     ${fromLockedSql}
 ), attempt AS (
   INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error)
-  SELECT id, attempts,
-         least(clock_timestamp(), lease_expires_at - coalesce((${leases}->>channel)::float8, 0) * interval '1 ms'),
-         least(clock_timestamp(), lease_expires_at), how, how
-    FROM locked
+  SELECT id, attempts, ${interruptedAttemptStart}, least(clock_timestamp(), lease_expires_at), how, how
+    FROM locked d
    CROSS JOIN LATERAL (
       SELECT CASE WHEN lease_expires_at > clock_timestamp() THEN 'cancelled' ELSE 'crashed' END AS how) ended
    WHERE claim_token IS NOT NULL

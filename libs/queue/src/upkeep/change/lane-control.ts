@@ -83,8 +83,17 @@ const pendingSql = new NamedSql(['channel', 'tenant', 'lane', 'limitPerIndex'], 
 /** Cancels pending deliveries, except those that a worker has claimed meanwhile. $1 ids · $2 their new `last_error` */
 const discardSql = (schema: string): string => `
 WITH ${lockByIds(schema, '$1::uuid[]', `${stillPending('d')} AND d.claim_token IS NULL`, 'SKIP LOCKED')},
-     ${cancelLocked(schema, `'{}'::jsonb`, '$2::text')}
+     ${cancelLocked(schema, '$2::text')}
 SELECT id FROM changed`;
+
+/** Turns cancelled deliveries into failed ones without an ordering key. $1 ids · $2 their new `last_error` */
+const reopenSql = (schema: string): string => `
+WITH ${lockByIds(schema, '$1::uuid[]', `d.status || '' = 'cancelled'`)}
+UPDATE ${schema}.deliveries d
+   SET status = 'failed', last_error = $2, blocks_key = false,
+       ordering_key = NULL, ordinal = NULL, ages_from_turn = NULL, asleep = NULL
+  FROM locked
+ WHERE ${byId('d', 'locked.id')}`;
 
 /** Makes the next probe of a held lane due, as if the last one had not been made. $1 channel · $2 lane */
 const repeatProbeSql = (schema: string): string => `
@@ -156,6 +165,16 @@ export class LaneControl {
     return cancelled.length;
   }
 
+  /**
+   * Turns cancelled deliveries into failed ones, which can be retried. They leave their ordering keys, because later
+   * deliveries may have overtaken them.
+   *
+   * @param kind their new `last_error`
+   */
+  reopen(ids: readonly string[], kind: string): Promise<void> {
+    return this.changeInBatches(ids, reopenSql(this.tables.schema), kind);
+  }
+
   /** Lets another delivery probe a held lane at once. Call it when a probe has ended without asking the receiver. */
   async repeatProbe({ channel, lane }: Lane): Promise<void> {
     const { schema, database } = this.tables;
@@ -173,12 +192,17 @@ export class LaneControl {
     values: SqlValues<Name>,
     changeSql: string,
   ): Promise<number> {
-    const { database } = this.tables;
-    const rows: { id: string }[] = await database.rows(findSql, values, statementTimeoutMs);
-    for (let offset = 0; offset < rows.length; offset += batchSize) {
-      const ids = rows.slice(offset, offset + batchSize).map(({ id }) => id);
-      await database.indexedTransaction((run) => run(changeSql, [ids]), statementTimeoutMs);
+    const rows: { id: string }[] = await this.tables.database.rows(findSql, values, statementTimeoutMs);
+    const ids = rows.map(({ id }) => id);
+    await this.changeInBatches(ids, changeSql);
+    return ids.length;
+  }
+
+  /** Runs `changeSql` for each batch of ids, which is its first parameter. */
+  private async changeInBatches(ids: readonly string[], changeSql: string, ...values: unknown[]): Promise<void> {
+    for (let offset = 0; offset < ids.length; offset += batchSize) {
+      const batch = ids.slice(offset, offset + batchSize);
+      await this.tables.database.indexedTransaction((run) => run(changeSql, [batch, ...values]), statementTimeoutMs);
     }
-    return rows.length;
   }
 }

@@ -33,7 +33,7 @@ WITH handler AS MATERIALIZED (
          SELECT ${incomingOfSql('channel')}, destination FROM handler WHERE subscribed OR "isRun")
    ORDER BY d.channel, d.ordinal
      FOR UPDATE
-), ${cancelLocked(schema, `'{}'::jsonb`, `'unsubscribed'`)}
+), ${cancelLocked(schema, `'unsubscribed'`)}
 SELECT (SELECT count(*) FROM changed)::integer AS cancelled,
        (SELECT coalesce(json_agg(type ORDER BY type), '[]') FROM handler WHERE subscribed) AS kept`;
 

@@ -7,6 +7,7 @@ import {
   stillPending,
   unleased,
 } from '../../core/delivery/row';
+import { interruptedAttemptStart } from '../../core/delivery/claim-token';
 import { channelPaused, everyChannel, isPauseInForce } from '../../channels/pause/channel-pauses';
 import { anyLaneDue } from '../../channels/pause/lane-holds.sql';
 import { NamedSql } from '../../database/connections/named-sql';
@@ -64,15 +65,15 @@ RETURNING ${columns}`;
 /**
  * Returns the common table expression that stores a crashed attempt for each row of `due` whose lease had expired.
  *
- * @param isLeased a condition on `due`, for a statement that may lock a row without leasing it. The next claim would
- *   fail to store the same attempt again
+ * @param isLeased a condition on the row `d` of `due`, for a statement that may lock a row without leasing it. The next
+ *   claim would fail to store the same attempt again
  */
 export const recordCrashesSql = (schema: string, isLeased = 'true'): string => `
 -- Stores the attempts whose lease has expired as crashed.
 crashed AS (
   INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error)
-  SELECT id, attempts, lease_expires_at - $lease::float8 * interval '1 ms', lease_expires_at, 'crashed', 'crashed'
-    FROM due
+  SELECT id, attempts, ${interruptedAttemptStart}, lease_expires_at, 'crashed', 'crashed'
+    FROM due d
    WHERE claim_token IS NOT NULL
      AND ${isLeased}
 )`;

@@ -151,7 +151,7 @@ due AS MATERIALIZED (
 ),
 -- Leases them to this process.
 claimed AS (${leaseDueRowsSql(schema, claimedColumns, [], 'd.ctid = due.position')}),
-${recordCrashesSql(schema, 'due.id IN (SELECT id FROM claimed)')}
+${recordCrashesSql(schema, 'd.id IN (SELECT id FROM claimed)')}
 ${report}`;
 }
 
