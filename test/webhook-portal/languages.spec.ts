@@ -89,7 +89,7 @@ it('keeps a complete translation of the last release, and shows the newer texts 
   await own.enable(id);
   const { text } = await open(sender, { tenant, locale: 'nl' }, `endpoints/${id}/missed`);
   expect(text).toMatch(
-    / Missed messages «From» «Until» .* Show .*«1 message has failed\.» «Send the missed message now»/,
+    /«Missed messages» «From» «Until» .* The times select .*«1 message has failed\.» «Send the missed message now»/,
   );
 });
 

@@ -1,6 +1,9 @@
 import { Client } from 'pg';
 import { useApp } from '../support/fixture';
+import { longOnly } from '../support/long-run';
+import { Random } from '../support/random';
 import { gate, until } from '../support/until';
+import { publish, reject } from '../support/webhooks/ordered-messages';
 import { open, Seen, startWithPortal } from '../support/webhooks/portal-visitor';
 import { type Customer, idsAt } from '../support/webhooks/sender-app';
 import { hoursAgo, Incidents, listedIds, repair, settled } from './support/incidents';
@@ -13,20 +16,92 @@ const pageOf = (customer: Customer, rest = ''): Promise<Seen> =>
   open(sender(), customer, `endpoints/${customer.id}${rest}`);
 const missedOf = async (customer: Customer): Promise<Seen> => (await pageOf(customer)).follow('Send missed messages');
 const conditionOf = async ({ own, id }: Customer) => (await own.endpoint(id)).condition;
+const idsIn = (csv: Seen): string[] => (csv.html.match(/msg_\w+/g) ?? []).toSorted();
+const timeOf = (field: string): Date => new Date(`${field}Z`);
 
 describe('sending missed messages', () => {
-  it('covers those that have failed since a time, and those that wait', async () => {
+  it('selects by creation, while the API’s times of failure keep their meaning', async () => {
     const customer = await sender().customer();
-    await play().failed(customer, 3, 'order.paid', 5);
-    const wanted = [...(await play().failed(customer, 4)), ...(await play().waiting(customer, 2))];
-    repair(customer);
+    const missTwo = async () => [...(await play().failed(customer, 1)), ...(await play().waiting(customer, 1))];
+    const [earlier, inOutage] = [await missTwo(), await missTwo()];
+    await missTwo();
+    await play().backdate(customer, earlier, timeOf(hoursAgo(9)));
+    const wanted = await play().backdate(customer, inOutage, timeOf(hoursAgo(5)));
+    const span = { from: hoursAgo(6), until: hoursAgo(4) };
 
-    const list = await (await missedOf(customer)).click('Show', { from: hoursAgo(1) });
-    const result = await settled(await list.click('Send the 6 missed messages now'));
+    const list = await (await missedOf(customer)).click('Show', span);
 
     expect(await listedIds(list)).toEqual(wanted);
-    expect(idsAt(customer.receiver).toSorted()).toEqual(wanted);
-    expect(result.text).toMatch(/All 6 missed messages were accepted\..* 3 messages have failed\./);
+    expect(list.text).toContain('Other waiting messages are still retried automatically.');
+    repair(customer);
+    const result = await settled(await list.click('Send the 2 missed messages now'));
+    expect(result.text).toContain('All 2 missed messages were accepted.');
+    expect(idsAt(customer.receiver)).toEqual(expect.arrayContaining(wanted));
+    expect(await customer.own.countFailed(customer.id, { from: timeOf(hoursAgo(1)) })).toMatchObject({ count: 2 });
+    await expect(
+      customer.own.recover(customer.id, { createdFrom: timeOf(span.until), createdUntil: timeOf(span.from) }),
+    ).rejects.toMatchObject({ field: 'createdFrom' });
+  });
+
+  it.each([1, 2, ...longOnly(3, 4, 5, 6, 7, 8)])(
+    'lists, exports and sends the same messages: history %i',
+    async (seed) => {
+      const random = new Random(`missed ${seed}`);
+      const customer = await sender().customer();
+      const { own, id, tenant, receiver } = customer;
+      const hours = Array.from({ length: 8 }, (_, hour) => hoursAgo(8 - hour));
+      const [from, end] = [hours[random.below(3)]!, hours[5 + random.below(3)]!];
+      const type = () => random.pick(['order.paid', 'order.paid', 'order.refunded']);
+      const accepted = await sender().publish(tenant, 'order.paid', 4);
+      await play().untilTried(id);
+      const history = accepted.map((message) => ({ message, isMissed: false }));
+      for (const state of ['failed', 'failed', 'failed', 'waiting', 'waiting', 'waiting'] as const) {
+        const chosen = type();
+        const ids = await play()[state](customer, 1 + random.below(5), chosen);
+        history.push(...ids.map((message) => ({ message, isMissed: chosen === 'order.paid' })));
+      }
+      await own.update(id, { eventTypes: ['order.paid'] });
+      const expected: string[] = [];
+      for (const { message, isMissed } of history) {
+        // The times are on the bounds, or a millisecond before them.
+        const at = new Date(timeOf(random.pick(hours)).getTime() - random.below(2));
+        const [newId] = await play().backdate(customer, [message], at);
+        if (isMissed && at >= timeOf(from) && at < timeOf(end)) expected.push(newId!);
+      }
+      expected.sort();
+      expect(expected).not.toEqual([]);
+      repair(customer);
+
+      const list = await (await missedOf(customer)).click('Show', { from, until: end });
+
+      expect(await listedIds(list)).toEqual(expected);
+      expect(idsIn(await list.follow('Export CSV'))).toEqual(expected);
+      const { count } = await own.recover(id, { createdFrom: timeOf(from), createdUntil: timeOf(end) });
+      await settled(await pageOf(customer));
+      expect([count, (await own.recovery(id))!.accepted]).toEqual([expected.length, expected.length]);
+      // Other waiting messages may arrive too, because the endpoint works again.
+      const byHand = await until('the attempts are logged', async () => {
+        const manual = (await own.attempts(id)).items.filter((attempt) => attempt.manual);
+        return manual.length >= expected.length && manual;
+      });
+      expect(byHand.map(({ messageId }) => messageId).toSorted()).toEqual(expected);
+      expect(idsAt(receiver)).toEqual(expect.arrayContaining(expected));
+    },
+  );
+
+  it('names an earlier message that blocks the listed ones', async () => {
+    const customer = await sender().customer({ ordered: true });
+    reject(customer, 'a1');
+    const [first, second] = await publish(sender(), customer, 'a1', 'a2');
+    await until('the second is blocked', async () => (await conditionOf(customer)).blocked === 1);
+    const [earlier] = await play().backdate(customer, [first!], timeOf(hoursAgo(5)));
+    const all = await missedOf(customer);
+
+    const list = await all.click('Show', { from: hoursAgo(1) });
+
+    expect(await listedIds(list)).toEqual([second]);
+    expect(list.text).toContain(`1 of these messages waits for an earlier one that is not in this list: ${earlier}`);
+    expect(all.text).not.toContain('not in this list');
   });
 
   it('leaves out what was missed after the list was shown', async () => {
@@ -138,6 +213,34 @@ describe('after unsubscribing from a rejected type', () => {
     expect(await conditionOf(customer)).toMatchObject({ waiting: 3, failed: 3 });
   });
 
+  it('saving says how many messages are no longer sent', async () => {
+    const { customer, page } = await unsubscribed();
+    expect(page.text).toContain('5 messages won’t be sent, because the endpoint no longer subscribes to their events.');
+    expect((await (await pageOf(customer, '/edit')).click('Save')).text).not.toContain('won’t be sent');
+  });
+
+  it.each([false, true])('those that fell due meanwhile are missed again (in order: %s)', async (ordered) => {
+    const customer = await sender().customer({ ordered });
+    const { own, id, receiver } = customer;
+    reject(customer, 'a1', 'a2', 'b1');
+    const ids = await publish(sender(), customer, 'a1', 'a2', 'b1');
+    await until('both subjects have failed', () => receiver.arrivals.length >= 2);
+    await own.update(id, { eventTypes: ['order.refunded'] });
+    await own.update(id, { headers: { 'X-Repaired': 'yes' } });
+    await until(
+      'all are dropped',
+      async () => (await fixture.rows(`lane = '${id}' AND status = 'cancelled'`)).length === 3,
+    );
+    repair(customer);
+
+    await own.update(id, { eventTypes: ['order.*'] });
+
+    const list = await missedOf(customer);
+    expect(await listedIds(list)).toEqual(ids);
+    await settled(await list.click('Send the 3 missed messages now'));
+    expect(idsAt(receiver).toSorted()).toEqual(ids);
+  });
+
   /** The log of attempts is written a moment after the outcomes, and loses its last batch in a crash. */
   async function loseLog({ id }: Customer, count: number) {
     const attempts = 'deliveries.webhook_attempts WHERE endpoint_id = $1';
@@ -244,6 +347,68 @@ it('shows that a removed endpoint never got a message', async () => {
   expect((await list.click('Export CSV')).html).toMatch(new RegExp(`${message},.*,${endpoint.id},,not_sent,`));
 });
 
+it('keeps a message accepted if a resend fails, and if its endpoint is removed', async () => {
+  const customer = await sender().customer();
+  const { own, id, receiver, stateOf } = customer;
+  const ids = await sender().publish(customer.tenant, 'order.paid', 2);
+  await play().untilTried(id);
+  receiver.answer(() => 500);
+
+  await own.resend(ids[0]!, id);
+  await play().untilTried(id);
+
+  expect(await stateOf(ids[0]!)).toMatchObject({ state: 'accepted', nextAttemptAt: expect.any(Date) });
+  expect(await listedIds(await pageOf(customer, '/missed'))).toEqual([]);
+  await own.remove(id);
+  const list = await open(sender(), customer, 'messages?state=accepted');
+  expect(list.rows('Messages')).toEqual(Array(2).fill(expect.stringContaining('Accepted Endpoint removed')));
+  expect((await list.click('Export CSV')).html.match(new RegExp(`,${id},,accepted,`, 'g'))).toHaveLength(2);
+  expect((await open(sender(), customer, `messages/${ids[0]}`)).text).toContain('Accepted by an endpoint that was');
+  expect((await own.messages({ state: 'not_sent' })).items).toEqual([]);
+});
+
+describe('the notices of an endpoint', () => {
+  it('no longer speak of its being disabled once it is enabled', async () => {
+    const customer = await sender().customer();
+    const { own, id } = customer;
+    await customer.publish();
+    await play().untilTried(id);
+    await play().waiting(customer, 1);
+    repair(customer);
+    const { passed, open: answer } = gate();
+    customer.receiver.answer(() => passed.then(() => 500));
+    await own.recover(id);
+    await until('it is being sent', () => customer.receiver.arrivals.length === 1);
+    await own.disable(id);
+    answer();
+    await play().untilTried(id);
+    await sender().operations.sendNow({ channel: 'webhooks', lane: id }, { actor: 'ada' });
+    await until('it is logged', async () => (await own.endpoint(id)).lastAttempt?.reason === 'disabled');
+
+    const { text } = await settled(await (await pageOf(customer)).click('Enable'));
+
+    expect(text.split('Performance')[0]).not.toContain('was disabled');
+    expect(text).not.toContain('Enable the endpoint');
+  });
+
+  it.each(['first attempt', 'attempt after a repair'])('don’t call a message missed in its %s', async (attempt) => {
+    const customer = await sender().customer();
+    const { own, id, receiver } = customer;
+    if (attempt !== 'first attempt') await play().waiting(customer, 1);
+    repair(customer);
+    const { passed, open: answer } = gate();
+    fixture.onCleanup(answer);
+    receiver.answer(() => passed.then(() => 204));
+
+    await (attempt === 'first attempt' ? customer.publish() : own.update(id, { headers: { 'X-Repaired': 'yes' } }));
+    await until('it is being sent', () => receiver.arrivals.length === 1);
+
+    expect((await pageOf(customer)).text).not.toMatch(/hours away|missed/);
+    expect(await listedIds(await pageOf(customer, '/missed'))).toEqual([]);
+    expect(await conditionOf(customer)).toMatchObject({ waiting: 1, missed: 0 });
+  });
+});
+
 it('lists and exports the messages between two times', async () => {
   const customer = await sender().customer();
   const message = await customer.publish();
@@ -271,7 +436,7 @@ it('links each number to a list of that size, and sends exactly the rows of that
   const neighbor = await sender().customer();
   // The outages overlap, and one is longer than a page. Tests and unsubscribed types are no missed messages.
   await own.disable(books.id);
-  await play().failed(shop, 4, 'order.refunded', 5);
+  await play().failed(shop, 4, 'order.refunded');
   await play().failed(books, 47);
   await play().failed(crm, 2, 'order.refunded');
   await play().waiting(shop, 3);

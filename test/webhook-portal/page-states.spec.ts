@@ -19,7 +19,12 @@ const markup = (part: HtmlValue): string => html`${part}`.toString();
 /** The tones of a part's badges and notices, and the keys of its texts. */
 const shown = (part: HtmlValue) => (markup(part).match(/(?<=\[|"badge |"notice )\w+/g) ?? []).join(' ');
 const endpoint = (condition: object, fields?: object) =>
-  ({ id: 'e', disabledAt: now, ...fields, condition: { since: now, waiting: 0, failed: 0, ...condition } }) as never;
+  ({
+    id: 'e',
+    disabledAt: now,
+    ...fields,
+    condition: { since: now, waiting: 0, failed: 0, missed: 0, ...condition },
+  }) as never;
 
 beforeAll(() => void jest.spyOn(Date, 'now').mockReturnValue(now.getTime()));
 
@@ -52,7 +57,8 @@ it.each([
   [{ label: 'behind', delayedBy: 'rate_limit' }, 'warn behind warn behindSince behindAtLimit'],
   [{ label: 'behind', delayedBy: 'sender' }, 'warn behind warn behindSince behindAtSender'],
   [{ label: 'unconfirmed' }, 'plain unconfirmed plain unconfirmedText'],
-  [{ label: 'working', waiting: 1, capped: true }, 'good working info missedMany waitingText openMissed'],
+  [{ label: 'working', waiting: 1, missed: 1, capped: true }, 'good working info missedMany waitingText openMissed'],
+  [{ label: 'working', waiting: 9, missed: 1, capped: true }, 'good working info waitingCount waitingText openMissed'],
 ])('explains an endpoint with the condition %j', (condition, expected) => {
   const own = endpoint(condition);
   expect(shown([conditionBadge(view, own), conditionNotice(view, own, false), missedNotice(view, own)])).toBe(expected);
@@ -63,13 +69,14 @@ it.each([
   ['gone', 5, 'disabledGone'],
   ['failing', 4, 'disabledFailingFor'],
 ])('says why an endpoint is disabled, and offers no resend: %s, %i days', (disabledReason, disableAfterDays, key) => {
-  const own = endpoint({ label: 'disabled', failed: 1 }, { status: 'disabled', disabledReason });
+  const own = endpoint({ label: 'disabled', failed: 1, missed: 1 }, { status: 'disabled', disabledReason });
   const notices = [conditionNotice({ ...view, disableAfterDays }, own, false), missedNotice(view, own)];
   expect(shown(notices)).toBe(`warn ${key} thenResend enable`);
 });
 
 it('shows the result of a recovery for an hour', () => {
-  const recovery = (ms: number) => recoveryNotice(view, 'e', { count: 1, accepted: 1, endedAt: ago(ms) } as never);
+  const recovery = (ms: number) =>
+    recoveryNotice(view, endpoint({}), { count: 1, accepted: 1, endedAt: ago(ms) } as never);
   expect([recovery(3_600_000), recovery(3_600_001)].map(shown)).toEqual(['good recovered', '']);
 });
 

@@ -49,14 +49,14 @@ describeInBrowser('the webhook portal, embedded in another site without third-pa
     const form = new URLSearchParams({ id, url: receiver.url, which: 'all' }).toString();
     const replaces = async (): Promise<string> =>
       new URLSearchParams({ replaces: hidden('replaces', (await read(`${link}/${id}/rotate`)).text) }).toString();
-    for (const [path, body] of [
-      [link, () => form],
-      [`${link}/${id}/rotate`, replaces],
+    for (const [path, body, said] of [
+      [link, () => form, 'The secret was shown before'],
+      [`${link}/${id}/rotate`, replaces, 'Nothing was changed, because the secret has been rotated'],
     ] as const) {
       const sent = await body();
       expect((await sendForm(path, sent)).text).toContain('whsec_');
       const again = await sendForm(path, sent);
-      expect(again.text).toContain('The secret was shown before');
+      expect(again.text).toContain(said);
       expect(again.text).not.toContain('whsec_');
     }
     expect((await app.webhooks.of('stark').endpoints()).items).toHaveLength(1);

@@ -68,6 +68,7 @@ const synonyms: readonly (readonly string[])[] = [
 const timeSpanFields = [
   ['from', 'until'],
   ['createdAfter', 'createdBefore'],
+  ['createdFrom', 'createdUntil'],
 ] as const;
 
 /**

@@ -1,3 +1,7 @@
+import { v7 as uuidv7 } from 'uuid';
+import { messageIdOf, uuidOf } from '../../../libs/webhooks/src/core/sign/values';
+import { endpointKeyringToken } from '../../../libs/webhooks/src/core/tokens';
+import { openBody, sealBody } from '../../../libs/webhooks/src/endpoints/message/body';
 import type { TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import type { Seen } from '../../support/webhooks/portal-visitor';
@@ -11,15 +15,10 @@ export class Incidents {
   ) {}
 
   /** Publishes messages while the endpoint is disabled, and enables it again. */
-  async failed({ own, id, tenant }: Customer, count: number, type = 'order.paid', hoursAgo = 0): Promise<string[]> {
+  async failed({ own, id, tenant }: Customer, count: number, type = 'order.paid'): Promise<string[]> {
     await own.disable(id);
     const ids = await this.sender.publish(tenant, type, count);
     await this.untilTried(id);
-    await this.database.query(
-      `UPDATE deliveries.deliveries SET settled_at = settled_at - $3 * interval '1 hour'
-        WHERE lane = $1 AND 'msg_' || replace(payload->>'message', '-', '') = ANY ($2)`,
-      [id, ids, hoursAgo],
-    );
     await own.enable(id);
     await this.untilTried(id);
     return ids;
@@ -36,6 +35,27 @@ export class Incidents {
     const ids = await this.sender.publish(tenant, type, count);
     await this.untilTried(id);
     return ids;
+  }
+
+  /** Makes messages that aren't being sent look as if they had been published at a time. Returns their new ids. */
+  async backdate({ tenant }: Customer, ids: readonly string[], at: Date): Promise<string[]> {
+    const keyring = this.sender.app.get(endpointKeyringToken);
+    const newIds: string[] = [];
+    for (const id of ids.map(uuidOf)) {
+      const newId = uuidv7({ msecs: at.getTime() });
+      const [row] = await this.database.query<{ body: Buffer }>(
+        'SELECT body FROM deliveries.webhook_messages WHERE tenant = $1 AND id = $2',
+        [tenant, id],
+      );
+      await this.database.query(
+        `WITH message AS (UPDATE deliveries.webhook_messages SET id = $2, body = $3 WHERE id = $1 RETURNING deliveries)
+         UPDATE deliveries.deliveries d SET payload = jsonb_set(d.payload, '{message}', to_jsonb($2::uuid))
+           FROM message WHERE d.id = ANY (message.deliveries)`,
+        [id, newId, sealBody(keyring, tenant, newId, openBody(keyring, tenant, id, row!.body))],
+      );
+      newIds.push(messageIdOf(newId));
+    }
+    return newIds.toSorted();
   }
 
   /** Waits until no message of an endpoint is due or in flight. It ends the holds that failures in a row cause. */

@@ -39,7 +39,8 @@ h2 .badge { margin-inline-start: .35rem; vertical-align: .1em }
 .card > .stats { border-width: 1px 0 0; border-radius: 0; box-shadow: none }
 .charts { gap: 1.5rem 2.5rem; padding: var(--inset); border-top: 1px solid var(--border) }
 .charts .plot { grid-template-rows: 6.5rem 1.4rem }
-.card > footer { display: flex; gap: 1.5rem }
+.card.flush > footer { display: flex; gap: .5rem; padding: 0 calc(var(--inset) - .5rem) }
+.card > footer a, .empty p > a:only-child { display: inline-flex; align-items: center; min-width: 2.75rem; min-height: 2.75rem; padding-inline: .5rem }
 .card > header > div:first-child { flex: 1 1 14rem; min-width: 0 }
 .columns { align-items: start }
 .table .buttons { flex-wrap: nowrap }

@@ -7,7 +7,7 @@ import type {
   WebhookEndpoint,
 } from '../../../webhooks/src';
 import type { PlainPhraseName } from '../texts/phrases';
-import { adviceText, responseDetails, requestHeadersDetail, resultBadge } from './causes';
+import { adviceText, isResolved, responseDetails, requestHeadersDetail, resultBadge } from './causes';
 import { messageLink } from './names';
 import { isolatedText, time, type View } from './view';
 
@@ -23,7 +23,7 @@ export function endpointAttempts(
   notices: Html,
 ): Html {
   const { t } = view;
-  const advice = adviceOnce(view, attempts, notices);
+  const advice = adviceOnce(view, endpoint, attempts, notices);
   const rows = attempts.map((attempt, at) => {
     const { messageId, type, subject } = attempt;
     const message = html`${messageLink(view, messageId, type, endpoint.format === undefined ? undefined : endpoint.id)}
@@ -39,9 +39,9 @@ export function endpointAttempts(
 }
 
 /** Renders the table of a message's attempts at one endpoint. The details of the newest are open. */
-export function messageAttempts(view: View, attempts: readonly WebhookAttempt[]): Html {
+export function messageAttempts(view: View, endpoint: WebhookEndpoint, attempts: readonly WebhookAttempt[]): Html {
   const { t } = view;
-  const advice = adviceOnce(view, attempts);
+  const advice = adviceOnce(view, endpoint, attempts);
   const rows = attempts.map((attempt, at) => ({
     cells: [timeCell(view, attempt), ...outcomeCells(view, attempt, advice[at], at === 0)],
   }));
@@ -49,11 +49,16 @@ export function messageAttempts(view: View, attempts: readonly WebhookAttempt[])
   return html`<div class="attempts">${table(t.plain('attempts'), columns, rows)}</div>`;
 }
 
-/** Returns the advice for each attempt. It is undefined after a success, and if an earlier row or `above` gives it. */
-function adviceOnce(view: View, attempts: readonly WebhookAttempt[], above?: Html): (Html | undefined)[] {
+/** Returns the advice for each attempt. It is undefined if none is needed, or an earlier row or `above` gives it. */
+function adviceOnce(
+  view: View,
+  endpoint: WebhookEndpoint,
+  attempts: readonly WebhookAttempt[],
+  above?: Html,
+): (Html | undefined)[] {
   let given = above?.toString() ?? '';
   return attempts.map((attempt) => {
-    const advice = attempt.accepted ? undefined : adviceText(view, attempt);
+    const advice = attempt.accepted || isResolved(attempt, endpoint) ? undefined : adviceText(view, attempt);
     if (advice === undefined || given.includes(advice.toString())) return undefined;
     given += advice.toString();
     return advice;
@@ -98,6 +103,6 @@ export const stateBadges: Record<MessageState, readonly [Tone, PlainPhraseName]>
 
 export function stateBadge({ t }: View, { state, skipped, filtered }: MessageAtEndpoint): Html {
   const [tone, name] = stateBadges[state];
-  if (filtered) return badge(tone, t('filtered'));
+  if (filtered && state === 'not_sent') return badge(tone, t('filtered'));
   return badge(tone, t(skipped ? 'skipped' : name));
 }

@@ -1,6 +1,6 @@
 import { type Failure, readFailure } from '../../../operations/src';
 import { badge, html, type Html, type HtmlValue } from '../../../pages/src';
-import type { AttemptReason, TlsProblem, WebhookAttempt } from '../../../webhooks/src';
+import type { AttemptReason, TlsProblem, WebhookAttempt, WebhookEndpoint } from '../../../webhooks/src';
 import type { PlainPhraseName } from '../texts/phrases';
 import { codeBlock, code, type View } from './view';
 
@@ -56,6 +56,10 @@ export function resultText({ t }: View, cause: Cause): Html {
   const wording = findFailureTexts(cause);
   return wording ? t(wording[0]) : t('answered', { status: String(cause.status) });
 }
+
+/** Whether an attempt failed because the endpoint was disabled, which it no longer is. Its advice would be wrong now. */
+export const isResolved = ({ reason }: Cause, { status }: WebhookEndpoint): boolean =>
+  reason === 'disabled' && status === 'enabled';
 
 /** The text that tells the customer what to do about a failed attempt. */
 export const adviceText = ({ t }: View, cause: Cause): Html =>

@@ -14,7 +14,7 @@ import { conditionBadge, conditionNotice } from './condition';
 import { subscribedTypes, endpointUrl } from './endpoints-page';
 import { endpointName, endpointTitle } from './names';
 import { blockingCard } from './order';
-import { missedNotice, recoveryNotice } from './recovery';
+import { missedNotice, recoveryNotice, throttlingNotice, unsubscribedNotice } from './recovery';
 import { overlapText } from './rotate-page';
 import { performanceCard, type Performance } from './statistics';
 import { button, form, joined, live, liveStatus, notice, type Page, paragraph, type View } from './view';
@@ -31,6 +31,8 @@ export interface EndpointView extends Performance {
   readonly test: WebhookAttempt | 'pending' | 'not_sent' | 'interrupted' | undefined;
   /** The latest sending of all messages that the endpoint has missed. */
   readonly recovery: Recovery | undefined;
+  /** How many messages aren't sent, if the visitor has just changed the subscription. */
+  readonly unsubscribed: number;
   /** The messages for which others wait. Undefined unless the endpoint is ordered. */
   readonly blocking: WebhookPage<MessageSummary> | undefined;
 }
@@ -50,8 +52,10 @@ export function endpointPage(view: View, data: EndpointView): Page {
   const notices = liveStatus(
     'notices',
     testNotice(view, test),
+    unsubscribedNotice(view, data.unsubscribed),
     conditionNotice(view, endpoint, typeof test === 'object'),
-    recoveryNotice(view, endpoint.id, recovery),
+    recoveryNotice(view, endpoint, recovery),
+    throttlingNotice(view, endpoint),
     !isSending && missedNotice(view, endpoint),
   );
   const isUnused = endpoint.condition.label === 'nothing_sent';

@@ -46,9 +46,10 @@ export function messagePage(view: View, data: MessageView): Page {
     const endpoint = endpoints.find((candidate) => candidate.id === atEndpoint.endpointId);
     return endpoint ? [endpointCard(view, message, atEndpoint, endpoint, names.get(endpoint.id))] : [];
   });
-  const removedCount = message.notSentToRemoved?.length ?? 0;
-  const removedText =
-    removedCount > 0 ? t('notSentToRemoved', { count: removedCount }) : cards.length === 0 && t('endpointsRemoved');
+  const removedTexts = (['acceptedByRemoved', 'notSentToRemoved'] as const).flatMap((name) =>
+    message[name] ? t(name, { count: message[name].length }) : [],
+  );
+  const removedText = removedTexts.length > 0 ? joined(removedTexts, ' ') : cards.length === 0 && t('endpointsRemoved');
   const about = facts([
     [t('messageId'), code(id)],
     [
@@ -110,7 +111,7 @@ function endpointCard(
   name: string | undefined,
 ): Html {
   const { t, canManage } = view;
-  const { state, attempts, nextAttemptAt, blocks, filtered, unsubscribed } = atEndpoint;
+  const { attempts, nextAttemptAt, blocks, filtered, unsubscribed } = atEndpoint;
   const actions = messageActions(
     view,
     message.id,
@@ -118,7 +119,7 @@ function endpointCard(
     endpoint,
     hiddenField('after', lastManualAttemptAt(attempts)),
   );
-  const next = state === 'waiting' && nextAttemptAt && t('nextAttempt', { at: time(view, nextAttemptAt, 'exact') });
+  const next = nextAttemptAt && t('nextAttempt', { at: time(view, nextAttemptAt, 'exact') });
   const order = blockingText(view, message, atEndpoint);
   return html`<section class="card flush">
     <header>
@@ -131,6 +132,6 @@ function endpointCard(
     ${order && html`<p>${order} ${canManage && blocks !== undefined && html`<span class="dim">${t('skipHint')}</span>`}</p>`}
     ${filtered && canManage && paragraph(t('filteredText'))}${unsubscribed && paragraph(t('unsubscribedText'))}
     ${endpoint.status === 'disabled' && enableNotice(view, endpoint, message.id)}
-    ${attempts.length > 0 && messageAttempts(view, attempts)}
+    ${attempts.length > 0 && messageAttempts(view, endpoint, attempts)}
   </section>`;
 }

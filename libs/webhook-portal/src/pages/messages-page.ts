@@ -1,4 +1,4 @@
-import { badge, card, heading, html, type Html, type HtmlValue, type Row, table } from '../../../pages/src';
+import { badge, card, heading, html, type Html, type HtmlValue, type Row, table, type Tone } from '../../../pages/src';
 import type { MessageSummary, WebhookPage } from '../../../webhooks/src';
 import { stateBadge } from './attempts';
 import { filterForm, type FilterForm } from './message-filter';
@@ -91,7 +91,7 @@ export function messageTable(
 }
 
 function messageRow(view: View, message: MessageSummary, names: ReadonlyMap<string, string>): Row {
-  const { id, type, subject, createdAt, endpoints, notSentToRemoved = [] } = message;
+  const { id, type, subject, createdAt, endpoints, acceptedByRemoved, notSentToRemoved } = message;
   const results = endpoints.map((atEndpoint) => {
     // With a single endpoint, its name would be the same in each row.
     const name = names.size > 1 && names.get(atEndpoint.endpointId);
@@ -100,9 +100,10 @@ function messageRow(view: View, message: MessageSummary, names: ReadonlyMap<stri
       html`<small>${blockingText(view, message, atEndpoint)}</small>`;
     return html`<li>${stateBadge(view, atEndpoint)} ${name && endpointName(name)} ${order}</li>`;
   });
-  if (notSentToRemoved.length > 0) {
-    results.push(html`<li>${badge('plain', view.t('notSentState'))} ${view.t('endpointRemoved')}</li>`);
-  }
+  const removedResult = (tone: Tone, state: Html): Html =>
+    html`<li>${badge(tone, state)} ${view.t('endpointRemoved')}</li>`;
+  if (acceptedByRemoved) results.push(removedResult('good', view.t('acceptedState')));
+  if (notSentToRemoved) results.push(removedResult('plain', view.t('notSentState')));
   return {
     cells: [
       html`${messageLink(view, id, type)}<small>${code(id)}</small>`,

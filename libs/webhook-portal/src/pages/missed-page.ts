@@ -4,12 +4,13 @@ import { enableNotice } from './condition';
 import { selectField } from './field';
 import { type FilterErrors, spanFields, type SpanInput } from './message-filter';
 import { messageTable, pageLinks } from './messages-page';
-import { endpointLink } from './names';
+import { endpointLink, messageLink } from './names';
 import { missedText, recoveryNotice } from './recovery';
 import {
   emptyState,
   form,
   hiddenField,
+  joined,
   live,
   liveStatus,
   notice,
@@ -50,7 +51,7 @@ export function missedPage(view: View, data: MissedView): Page {
     'notices',
     endpoint.status === 'disabled' && enableNotice(view, endpoint),
     hasChanged && notice({ tone: 'warn', title: t('selectionChanged') }),
-    recoveryNotice(view, endpoint.id, running),
+    recoveryNotice(view, endpoint, running),
   );
   const body = html`${heading({ above: endpointLink(view, endpoint), title: t('missedTitle') })}${notices}
   ${card({}, selectionForm(view, data))}${live('messages', missed && missedList(view, data, missed))}`;
@@ -72,7 +73,7 @@ function selectionForm(view: View, data: MissedView): Html {
       ${selectField({ name: 'state', label: t('state'), error: errors.state }, [...states], input.state)}
       <div class="buttons"><button name="show" value="1">${t('showSelection')}</button></div>
     </div>
-    <p class="hint">${t('spanHint')}</p>
+    <p class="hint">${t('createdSpanHint')}</p>
     ${live('selection', sendSection(view, data))}`;
   const path = `endpoints/${endpoint.id}`;
   return canManage
@@ -80,18 +81,31 @@ function selectionForm(view: View, data: MissedView): Html {
     : html`<form action="${root}${path}/missed">${fields}</form>`;
 }
 
-/** Renders the size of the list, and the button that sends it. Hidden fields say which list that is. */
+/** Renders the size of the list, and the buttons that send and export it. Hidden fields say which list that is. */
 function sendSection(view: View, { endpoint, input, missed, running }: MissedView): HtmlValue {
-  const { t, canManage } = view;
+  const { t, root, canManage } = view;
   if (!missed || missed.waiting + missed.failed === 0) return false;
   const { waiting, failed, capped, asOf } = missed;
   const label = capped ? t('sendAllMissed') : t(failed > 0 ? 'sendMissed' : 'sendWaiting', { count: waiting + failed });
-  const send = html`<div class="buttons">
-    ${hiddenField('listed', querySuffix(input))}${hiddenField('asOf', asOf.toISOString())}
-    <button class="key">${label}</button>
-  </div>`;
+  const listed = querySuffix(input);
+  const send = html`${hiddenField('listed', listed)}${hiddenField('asOf', asOf.toISOString())}
+    <button class="key">${label}</button>`;
   const canSend = canManage && endpoint.status === 'enabled' && !running;
-  return [html`<p><b>${missedText(view, missed)}</b> ${capped && t('listedPartly')}</p>`, canSend && send];
+  const notes = [capped && t('listedPartly'), listed !== '' && t('othersStillWait')];
+  return html`<p><b>${missedText(view, missed)}</b> ${joined(notes, ' ')}</p>
+    ${blockersNotice(view, missed)}
+    <div class="buttons">
+      ${canSend && send}
+      <a class="button" href="${root}endpoints/${endpoint.id}/missed.csv${listed}">${t('exportCsv')}</a>
+    </div>`;
+}
+
+/** Names the earlier messages that are not in the list, and for which some of its messages wait. */
+function blockersNotice(view: View, { blocked, blockers }: MissedList): HtmlValue {
+  if (blocked === 0) return false;
+  const messages = joined(blockers.map((id) => messageLink(view, id)));
+  const title = view.t('blockedByUnlisted', { count: blocked, messages });
+  return notice({ tone: 'warn', title }, view.canManage && paragraph(view.t('blockedByUnlistedAdvice')));
 }
 
 function missedList(view: View, { endpoint, input, isOlder }: MissedView, missed: MissedList): Html {

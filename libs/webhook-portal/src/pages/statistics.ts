@@ -35,13 +35,17 @@ export function performanceCard(view: View, endpoint: EndpointSummary, { period,
 
 /** Renders an endpoint's success rate, its response time, and its numbers of waiting and failed messages. */
 function keyFigures(view: View, { id, condition }: EndpointSummary, statistics: EndpointStatistics): Html {
-  const { t, times } = view;
+  const { t, times, root } = view;
   const { successRate, accepted, failed, medianMs, p95Ms } = statistics;
+  // The list of missed messages lacks those that are on their way.
+  const areAllMissed = condition.missed === condition.waiting + condition.failed;
+  const listUrl = (state: 'waiting' | 'failed'): string =>
+    state === 'failed' || areAllMissed ? missedUrl(view, id, state) : `${root}messages?endpoint=${id}&state=waiting`;
   const messages = (state: 'waiting' | 'failed') => ({
     label: t(`${state}State`),
     value: times.number(condition[state]) + (condition.capped && condition[state] >= 10_000 ? '+' : ''),
     note: t('messagesNow', { count: condition[state] }),
-    ...(condition[state] > 0 && { href: missedUrl(view, id, state) }),
+    ...(condition[state] > 0 && { href: listUrl(state) }),
   });
   return stats([
     {

@@ -79,6 +79,7 @@ export async function showEndpoint({ view, webhooks, catalog, query }: Visit, en
     catalog,
     test: test?.endpointId === id ? test.result : undefined,
     recovery,
+    unsubscribed: query.has('unsubscribed') ? await webhooks.forPortal.countUnsubscribed(id) : 0,
     period,
     statistics: await webhooks.statistics(id, { period }),
     blocking: endpoint.ordered ? await webhooks.messages({ endpoint: id, state: 'blocking' }) : undefined,
@@ -118,8 +119,9 @@ export async function updateEndpoint({ view, webhooks, catalog, form }: Visit, i
   const stored = storedInput(endpoint);
   const input = mergeEdits(shownInput(form) ?? stored, enteredInput(form), stored);
   try {
-    await webhooks.update(id, changedSettings(stored, input));
-    return redirectToEndpoint(id);
+    const changes = changedSettings(stored, input);
+    await webhooks.update(id, changes);
+    return redirectToEndpoint(id, Array.isArray(changes.eventTypes) ? '?unsubscribed' : '');
   } catch (error) {
     return editEndpointPage(view, endpoint, stored, { ...withErrors(view, input, error), catalog });
   }

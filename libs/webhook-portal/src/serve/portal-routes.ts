@@ -1,4 +1,4 @@
-// A URL can't fake a result. `?sent=` and `?pending=` only say what to look up.
+// A URL can't fake a result. `?sent=`, `?pending=` and `?unsubscribed` only say what to look up.
 import { Req } from '@nestjs/common';
 import { GetPage, type IncomingRequest, PostForm, type Reply, type RouteRequest } from '../../../pages/src';
 import * as endpoints from './endpoint-actions';
@@ -88,6 +88,11 @@ export abstract class PortalRoutes {
   @GetPage('endpoints/:id/missed')
   missed(@Req() request: RouteRequest<'id'>): Promise<Reply> {
     return this.serve(request, (visit) => recoveries.showMissed(visit, request.params.id));
+  }
+
+  @GetPage('endpoints/:id/missed.csv')
+  exportMissed(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => recoveries.exportMissed(visit, request.params.id));
   }
 
   @PostForm('endpoints/:id/recover')

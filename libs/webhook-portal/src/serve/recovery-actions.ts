@@ -1,12 +1,13 @@
+import { csvFile } from '../../../webhooks/src';
 import { missedPage, type MissedInput } from '../pages/missed-page';
 import { type Page, querySuffix, type Redirect, type View } from '../pages/view';
 import { redirectToEndpoint } from './endpoint-actions';
 import { FieldErrors } from './field-errors';
 import { read } from './read';
 import { readTimeSpan } from './time-span';
-import { idempotencyOption, type Visit } from './visit';
+import { type Download, idempotencyOption, type Visit } from './visit';
 
-/** Reads the fields that select missed messages. The list and the recovery both get their filter from here. */
+/** Reads the fields that select missed messages. The list, its export and the recovery get their filter from here. */
 function readSelection(view: View, values: URLSearchParams) {
   const errors = new FieldErrors<keyof MissedInput>(view);
   const { span, input: spanInput } = readTimeSpan(view, values, errors);
@@ -15,7 +16,8 @@ function readSelection(view: View, values: URLSearchParams) {
     read.choice(text, 'state', ['waiting', 'failed'] as const),
   );
   const input: MissedInput = { ...spanInput, state: state ?? enteredState.trim() };
-  return { input, errors: errors.all, filter: errors.isEmpty ? { ...span, state } : undefined };
+  const filter = { createdFrom: span.from, createdUntil: span.until, state };
+  return { input, errors: errors.all, filter: errors.isEmpty ? filter : undefined };
 }
 
 /** Lists the messages that an endpoint has missed. */
@@ -31,6 +33,14 @@ export async function showMissed({ view, webhooks, query }: Visit, id: string): 
     running: recovery?.state === 'sending' ? recovery : undefined,
     hasChanged: query.has('changed'),
   });
+}
+
+/** Answers with a CSV file of the messages that an endpoint has missed. */
+export async function exportMissed({ view, webhooks, query }: Visit, id: string): Promise<Download | Redirect> {
+  const { filter, input } = readSelection(view, query);
+  // The page with the list shows what is wrong with the filter.
+  if (!filter) return redirectToEndpoint(id, `/missed${querySuffix(input)}`);
+  return { file: csvFile(await webhooks.forPortal.exportMissed(id, filter)) };
 }
 
 /** Sends the missed messages that the page has listed. If its fields select others, it lists those instead. */

@@ -34,7 +34,11 @@ export async function rotateSecret({ view, webhooks, form }: Visit, id: string):
     if (endpoint.secretId === replaces) {
       return rotatePage(view, endpoint, false, { text: t('tooManySecrets'), status: 409 });
     }
-    return secretPage(view, { endpoint, secrets: {}, aboutOld: hasLeaked && t('secretEndedEarlier') });
+    return secretPage(view, {
+      endpoint,
+      secrets: {},
+      aboutOld: t(hasLeaked ? 'secretEndedEarlier' : 'rotatedMeanwhile'),
+    });
   }
 }
 

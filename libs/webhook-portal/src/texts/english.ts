@@ -155,6 +155,8 @@ export const english = {
   endOldSecret: 'End it now, because it has leaked',
   endOldSecretHint:
     'All earlier secrets end too. Requests that your application refuses until it has the new one are retried.',
+  rotatedMeanwhile:
+    'Nothing was changed, because the secret has been rotated since you opened the form. Rotate it again to get a new one.',
   secretEndedEarlier:
     'That secret had ended already, and the endpoint has a newer one. If that has leaked too, rotate it.',
   secretEnded: 'The earlier secrets have ended. Requests are signed only with this one.',
@@ -280,9 +282,20 @@ export const english = {
   missedTitle: 'Missed messages',
   openMissed: 'Send missed messages',
   showSelection: 'Show',
-  spanHint: 'The times select failed messages by when they failed. They don’t apply to waiting messages.',
+  createdSpanHint: 'The times select messages by when they were created.',
+  othersStillWait: 'Other waiting messages are still retried automatically.',
+  blockedByUnlisted: {
+    one: '{count} of these messages waits for an earlier one that is not in this list: {messages}',
+    other: '{count} of these messages wait for earlier ones that are not in this list, beginning with {messages}',
+  },
+  blockedByUnlistedAdvice: 'Resend or skip the earlier message, or widen the selection.',
+  unsubscribedCount: {
+    one: '{count} message won’t be sent, because the endpoint no longer subscribes to its event.',
+    other: '{count} messages won’t be sent, because the endpoint no longer subscribes to their events.',
+  },
+  unsubscribedAdvice: 'If you subscribe again, you can send them as missed messages.',
   selectionChanged: 'Nothing was sent yet, because you have changed the selection. Check the list, then send it.',
-  nothingMissed: 'No message is waiting or has failed.',
+  nothingMissed: 'The endpoint has missed no messages.',
   listedPartly: 'The list has only a part of them.',
   enableFirst: 'The endpoint is disabled. Enable it first.',
   stopRecovery: 'Stop',
@@ -347,6 +360,10 @@ export const english = {
   notSentToRemoved: {
     one: 'An endpoint was removed before it accepted this message.',
     other: '{count} endpoints were removed before they accepted this message.',
+  },
+  acceptedByRemoved: {
+    one: 'Accepted by an endpoint that was removed later.',
+    other: 'Accepted by {count} endpoints that were removed later.',
   },
   unsubscribedText: 'The endpoint no longer subscribes to this event, so it is only sent if you resend it here.',
   endpointsRemoved: 'Its endpoints have been removed.',

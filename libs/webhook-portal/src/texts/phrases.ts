@@ -21,6 +21,7 @@ const retiredNames = [
   'resendOver',
   'resendQueued',
   'resendStopped',
+  'spanHint',
 ] as const;
 
 /** The texts of one language. Missing ones stay English. */

@@ -50,6 +50,7 @@ describe('the label of an endpoint', () => {
       waiting: 0,
       blocked: 0,
       failed: 0,
+      missed: 0,
       capped: false,
     });
     receiver.answer(() => 404);

@@ -87,8 +87,7 @@ const filters: Comparison = async (customer, own) => {
   const expected = customer.messages.filter(
     (message) =>
       message.subject === subject &&
-      (!state ||
-        message.copies.some((copy) => copy.shownState === state && (state === 'not_sent' || !copy.endpoint.removed))) &&
+      (!state || message.copies.some((copy) => copy.shownState === state)) &&
       (!message.deleted || listed.includes(message)),
   );
   mustEqual(

@@ -20,4 +20,8 @@ export const webhookErrors = {
   messageDeleted: 'message_deleted',
   sealBroken: 'seal_broken',
   storageKeyMissing: 'storage_key_missing',
+  /** The message was due while the endpoint didn't subscribe to its type. It is cancelled. */
+  unsubscribed: 'unsubscribed',
+  /** The endpoint has subscribed to that type again, so the message counts as failed. */
+  wasUnsubscribed: 'was_unsubscribed',
 } as const;

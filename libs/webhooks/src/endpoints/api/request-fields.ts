@@ -20,7 +20,7 @@ export const rotation = { overlap: 'any', replaces: 'text', secret: 'any' } as c
 export const testMessage = { type: 'text' } as const;
 export const attemptPage = { failed: 'flag', before: 'text' } as const;
 export const timeSpan = { from: 'time', until: 'time' } as const;
-export const recovery = { ...timeSpan, spreadOver: 'duration' } as const;
+export const recovery = { ...timeSpan, createdFrom: 'time', createdUntil: 'time', spreadOver: 'duration' } as const;
 export const resendFailed = { ...timeSpan, asOf: 'time', spreadOver: 'any' } as const;
 export const messageFilter = {
   search: 'text',
@@ -74,6 +74,8 @@ export const fieldSchemas: Readonly<Record<string, Schema>> = {
   failed: { type: 'boolean', description: 'Lists only failed attempts' },
   from: time('The start of the period'),
   until: time('The end of the period, which is exclusive'),
+  createdFrom: time('Selects the messages that were published at this time or later'),
+  createdUntil: time('Selects the messages that were published before this time'),
   asOf: time('The `asOf` of the count'),
   spreadOver: text('Spreads the requests over a duration such as `10m`'),
   search: text('A subject, a key, a message id or an event type'),

@@ -49,8 +49,8 @@ export interface EndpointCondition {
   /** The rejected event types, sorted by their number of messages, highest first. */
   readonly rejected: readonly RejectedType[];
   /**
-   * Messages that wait for an attempt, or are being sent. `recover` sends these and the failed ones. Both counts leave
-   * out the types that the endpoint no longer subscribes to.
+   * Messages that wait for an attempt, or are being sent. All counts leave out the messages that the endpoint has
+   * accepted before, and the types that it no longer subscribes to.
    */
   readonly waiting: number;
   /** How many of the `waiting` messages are behind an unaccepted message with the same subject. */
@@ -67,6 +67,11 @@ export interface EndpointCondition {
   readonly throttling?: boolean;
   /** Messages without further attempts, including those that were due while the endpoint was disabled. */
   readonly failed: number;
+  /**
+   * The messages that the portal lists as missed: the `failed` ones, and those that wait for a retry, behind a message
+   * that wasn't accepted, or at an endpoint that is failing. The other `waiting` ones are on their way.
+   */
+  readonly missed: number;
   /** Whether `waiting` or `failed` is more than the 10,000 that are counted. */
   readonly capped: boolean;
 }
@@ -84,7 +89,10 @@ export type PastRequest = readonly [
 ];
 
 /** The facts about an endpoint's attempts and deliveries from which its condition is derived. */
-export interface ConditionFacts extends Pick<EndpointCondition, 'lastFailure' | 'waiting' | 'failed' | 'capped'> {
+export interface ConditionFacts extends Pick<
+  EndpointCondition,
+  'lastFailure' | 'waiting' | 'failed' | 'missed' | 'capped'
+> {
   readonly disabledAt: Date | null;
   readonly failingSince: Date | null;
   readonly behindSince: Date | null;
@@ -109,7 +117,7 @@ export interface ConditionFacts extends Pick<EndpointCondition, 'lastFailure' | 
 
 /** Derives an endpoint's label, and the details that explain it, from its recent attempts and its deliveries. */
 export function deriveCondition(facts: ConditionFacts): EndpointCondition {
-  const { waiting, blocked, failed, capped } = facts;
+  const { waiting, blocked, failed, missed, capped } = facts;
   const requests = facts.requests.filter(([, , , , isThrottled]) => !isThrottled);
   const withErrors = findRejectedTypes(requests);
   const limited = findLimitedTypes(facts.requests).filter(
@@ -121,7 +129,7 @@ export function deriveCondition(facts: ConditionFacts): EndpointCondition {
   const lastFailure = isFailureOver ? undefined : facts.lastFailure;
   const delay = label === 'behind' && { delayedBy: explainDelay(facts) };
   const throttling = facts.isThrottling && { throttling: true };
-  return { label, since, lastFailure, rejected, waiting, blocked, ...delay, ...throttling, failed, capped };
+  return { label, since, lastFailure, rejected, waiting, blocked, ...delay, ...throttling, failed, missed, capped };
 }
 
 /** An endpoint counts as slow if its recent attempts took at least this long on average. */

@@ -18,6 +18,7 @@ import type { DisabledReason, WebhookEndpoint } from './endpoint-views';
 import { type CustomerAction, type Health, isRepair, nextHealth } from './health';
 import { changeHealthSql, changeHealthValues, hasWantedFailuresSql, healthSql } from './health.sql';
 import { endOfOverlap, type EndpointScheme, type StoredSecret } from './secrets';
+import { reopenUnsubscribed } from './unsubscribed-messages';
 import { dropsTypes, shownSubscription } from '../catalog/subscription';
 
 /** An endpoint's row in the table. */
@@ -341,6 +342,8 @@ export class EndpointStore {
     });
     // This also runs if order was off before, so that a repeated call finishes an interrupted one.
     if (!after.ordered) await this.endOrder(after);
+    const addsTypes = dropsTypes(after.event_types, before.event_types);
+    if (addsTypes) await reopenUnsubscribed(this.tables, this.lanes, before, after);
     await this.restartIfRepaired(before, after.health);
     return after;
   }

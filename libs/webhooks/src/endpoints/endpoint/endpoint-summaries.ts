@@ -1,8 +1,14 @@
-import { isBlocked } from '../../../../queue/src';
 import { type AttemptDetails, attemptJsonSql, type AttemptJson } from '../log/attempt-details';
 import { isThrottledSql } from '../log/attempt-reason';
 import { isFailedRequestSql, isRequestSql } from '../log/attempt-statistics';
-import { maxCountedMissed, missedDeliveriesSql } from '../message/missed.sql';
+import {
+  endpointDeliveriesSql,
+  type EndpointDeliveriesSql,
+  isBlockedInOrderSql,
+  isHeldBackSql,
+  isOutstandingSql,
+  maxCountedMissed,
+} from '../message/missed.sql';
 import type { TenantTables } from '../message/tenant-tables';
 import { deriveCondition, type PastRequest } from './condition';
 import { toEndpointView, type StoredEndpoint } from './endpoint-store';
@@ -53,8 +59,12 @@ const recentAttemptsSql = (schema: string): string => `
              WHERE ${isAcceptedSql} OR ${subscribesSql('m.type')}) END AS requests
      FROM newest a`;
 
-/** The SQL expressions for the endpoint `wanted` of the tenant $1. */
-const wantedEndpoint = { endpoint: 'wanted.id', tenant: '$1', subscription: 'e.event_types' };
+/** Returns the SQL expressions that select the outstanding messages at the endpoint `wanted` of the tenant $1. */
+const outstandingAtEndpoint = (schema: string): EndpointDeliveriesSql => ({
+  endpoint: 'wanted.id',
+  tenant: '$1',
+  where: isOutstandingSql(schema, 'e.event_types'),
+});
 
 /** SQL for the time since which the delivery `d` has waited for its first attempt. It is null after that attempt. */
 const untriedSinceSql = 'CASE WHEN d.attempts = d.attempts_at_retry THEN coalesce(d.retried_at, d.created_at) END';
@@ -62,23 +72,25 @@ const untriedSinceSql = 'CASE WHEN d.attempts = d.attempts_at_retry THEN coalesc
 /** SQL condition: the delivery `d` has waited for its first attempt for over a minute. */
 const isLateSql = `d.untried_since < clock_timestamp() - interval '1 minute'`;
 
-/** Selects the pending deliveries of the endpoint `wanted`, and whether an earlier message blocks each. */
+/** Selects the pending deliveries of the endpoint `wanted`, and what holds each back. */
 function waitingDeliveriesSql(schema: string): string {
   const columns = `${untriedSinceSql} AS untried_since,
-                   CASE WHEN d.ordering_key IS NULL THEN false ELSE ${isBlocked(schema)} END AS is_blocked`;
-  return missedDeliveriesSql(schema, 'waiting', columns, wantedEndpoint);
+                   ${isBlockedInOrderSql(schema)} AS is_blocked,
+                   ${isHeldBackSql(schema, 'e.failing_since IS NOT NULL')} AS is_held_back`;
+  return endpointDeliveriesSql(schema, 'waiting', columns, outstandingAtEndpoint(schema));
 }
 
 /** Reads a summary row for each endpoint. $1 tenant · $2 endpoints */
 const summariesSql = (schema: string): string => `
 SELECT wanted.id, recent.*, waiting.*,
        (SELECT count(*)::integer
-          FROM (${missedDeliveriesSql(schema, 'failed', '', wantedEndpoint)}) d) AS failed
+          FROM (${endpointDeliveriesSql(schema, 'failed', '', outstandingAtEndpoint(schema))}) d) AS failed
   FROM unnest($2::uuid[]) AS wanted (id)
   LEFT JOIN ${schema}.webhook_endpoints e ON e.id = wanted.id
  CROSS JOIN LATERAL (${recentAttemptsSql(schema)}) recent
  CROSS JOIN LATERAL (
    SELECT count(*)::integer AS waiting, count(*) FILTER (WHERE d.is_blocked)::integer AS blocked,
+          count(*) FILTER (WHERE d.is_held_back)::integer AS held_back,
           min(d.untried_since) FILTER (WHERE ${isLateSql} AND NOT d.is_blocked) AS behind_since,
           min(d.untried_since) FILTER (WHERE ${isLateSql} AND d.is_blocked) AS blocked_since
      FROM (${waitingDeliveriesSql(schema)}) d) waiting`;
@@ -97,6 +109,7 @@ interface SummaryRow {
   readonly waiting: number;
   readonly failed: number;
   readonly blocked: number;
+  readonly held_back: number;
   readonly behind_since: Date | null;
   readonly blocked_since: Date | null;
   readonly recent_ms: number | null;
@@ -144,6 +157,7 @@ export class EndpointSummaries {
         isFailureOutdated: figures.is_failure_outdated === true,
         waiting: Math.min(figures.waiting, maxCountedMissed),
         failed: Math.min(figures.failed, maxCountedMissed),
+        missed: Math.min(figures.held_back, maxCountedMissed) + Math.min(figures.failed, maxCountedMissed),
         capped: Math.max(figures.waiting, figures.failed) > maxCountedMissed,
       }),
     };

@@ -1,5 +1,5 @@
 import { NamedSql } from '../../../../queue/src';
-import { maxCountedMissed, missedDeliveriesSql } from '../message/missed.sql';
+import { endpointDeliveriesSql, isSubscribedSql, maxCountedMissed } from '../message/missed.sql';
 import type { Health } from './health';
 
 /** SQL for the `Health` of an endpoint `e`. */
@@ -44,24 +44,16 @@ export const changeHealthValues = (
   subscription: JSON.stringify(event_types),
 });
 
-/** The SQL expressions for the endpoint of {@link hasWantedFailuresSql}, with its new subscription. */
-const changedEndpoint = { endpoint: '$id', tenant: '$tenant', subscription: '$eventTypes::text[]' };
-const failedSinceFirstFailure = {
-  failedFrom: '$failingSince::timestamptz',
-  failedUntil: 'NULL::timestamptz',
-  asOf: 'NULL::timestamptz',
-};
-
 /**
  * Tells whether a failing endpoint has missed a message of a subscription after an attempt. It reads the deliveries,
  * because a claim counts its attempt before the request, while the log of attempts is written later and can have gaps.
  * A backlog that is too long to check counts as failing.
  */
-export const hasWantedFailuresSql = new NamedSql(
-  ['tenant', 'id', 'eventTypes', 'failingSince'],
-  (schema) => `
+export const hasWantedFailuresSql = new NamedSql(['tenant', 'id', 'eventTypes', 'failingSince'], (schema) => {
+  const wanted = { endpoint: '$id', tenant: '$tenant', where: isSubscribedSql(schema, '$eventTypes::text[]') };
+  const recent = { ...wanted, where: `d.settled_at >= $failingSince::timestamptz AND ${wanted.where}` };
+  return `
 SELECT (SELECT count(*) FILTER (WHERE d.attempts > 0) > 0 OR count(*) > ${maxCountedMissed}
-          FROM (${missedDeliveriesSql(schema, 'waiting', 'd.attempts', changedEndpoint)}) d)
-       OR EXISTS (${missedDeliveriesSql(schema, 'failed', '', { ...changedEndpoint, times: failedSinceFirstFailure })})
-       AS has_failures`,
-);
+          FROM (${endpointDeliveriesSql(schema, 'waiting', 'd.attempts', wanted)}) d)
+       OR EXISTS (${endpointDeliveriesSql(schema, 'failed', '', recent)}) AS has_failures`;
+});

@@ -1,5 +1,8 @@
 import type { MessageSummary, WebhookPage } from '../message/message-views';
 
+/** How many messages an export reads at a time. */
+export const messagesPerChunk = 500;
+
 const csvHeader = [
   'message_id',
   'created_at_utc',
@@ -29,9 +32,18 @@ const toCsvLine = (cells: readonly string[]): string => `${cells.map(toCsvCell).
 /** Formats a time in UTC so that spreadsheets recognize it. They don't recognize the ISO format. */
 const toSpreadsheetTime = (at: Date | undefined): string => at?.toISOString().slice(0, 19).replace('T', ' ') ?? '';
 
-/** Returns a line for each endpoint of a message. One whose endpoints all were removed after accepting it has one line. */
+/** Returns a line for each endpoint of a message. A message without any has one line. */
 function messageLines(
-  { id, createdAt, type, subject = '', key = '', endpoints, notSentToRemoved = [] }: MessageSummary,
+  {
+    id,
+    createdAt,
+    type,
+    subject = '',
+    key = '',
+    endpoints,
+    acceptedByRemoved = [],
+    notSentToRemoved = [],
+  }: MessageSummary,
   descriptions: ReadonlyMap<string, string>,
 ): string[] {
   const message = [id, toSpreadsheetTime(createdAt), type, subject, key];
@@ -42,6 +54,7 @@ function messageLines(
       state,
       toSpreadsheetTime(nextAttemptAt),
     ]),
+    ...acceptedByRemoved.map((endpointId) => [endpointId, '', 'accepted', '']),
     ...notSentToRemoved.map((endpointId) => [endpointId, '', 'not_sent', '']),
   ];
   return (atEndpoints.length > 0 ? atEndpoints : [['', '', '', '']]).map((cells) => toCsvLine([...message, ...cells]));

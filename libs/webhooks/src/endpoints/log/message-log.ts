@@ -22,9 +22,10 @@ import type { MessageDetail, MessageFilter, MessageState, MessageSummary, Webhoo
 const maxScannedMessages = 1_000;
 
 /**
- * Selects the state of the message `m` at each endpoint, which is that of its newest delivery. When a delivery is
- * deleted, a trigger stores its outcome with the message. The log of attempts may have gaps, so it only decides for
- * deliveries that were deleted before the trigger existed. A removed endpoint is included if it never got the message.
+ * Selects the state of the message `m` at each endpoint, also at removed ones. It is accepted if any delivery was, and
+ * otherwise has the state of its newest delivery. When a delivery is deleted, a trigger stores its outcome with the
+ * message. The log of attempts may have gaps, so it only decides for deliveries that were deleted before the trigger
+ * existed.
  */
 const endpointStatesSql = (schema: string): string => `
   SELECT coalesce(jsonb_agg(jsonb_build_object(
@@ -33,7 +34,7 @@ const endpointStatesSql = (schema: string): string => `
            'isFiltered', d.status = 'cancelled' AND d.last_error = '${webhookErrors.filtered}',
            'isRemoved', e.id IS NULL,
            'isUnsubscribed', s.is_unsubscribed,
-           'state', CASE WHEN d.status = 'succeeded' OR a.status BETWEEN 200 AND 299 THEN 'accepted'
+           'state', CASE WHEN d.was_accepted OR a.status BETWEEN 200 AND 299 THEN 'accepted'
                          WHEN e.id IS NULL OR s.is_unsubscribed THEN 'not_sent'
                          WHEN d.status = 'pending' THEN 'waiting'
                          WHEN d.last_error = 'test_failed' THEN 'failed'
@@ -41,6 +42,7 @@ const endpointStatesSql = (schema: string): string => `
                          ELSE 'failed' END) ORDER BY e.id, d.lane), '[]') AS endpoints
     FROM own e
     FULL JOIN (SELECT DISTINCT ON (d.lane) d.lane, d.status, d.last_error, d.needs_subscription,
+                      bool_or(d.status = 'succeeded') OVER (PARTITION BY d.lane) AS was_accepted,
                       CASE WHEN d.status = 'pending' THEN d.due_at END AS due_at
                  FROM (SELECT d.id, d.lane, d.status, d.last_error, d.due_at,
                               ${needsSubscriptionSql} AS needs_subscription
@@ -51,7 +53,7 @@ const endpointStatesSql = (schema: string): string => `
                               NULL, o.value->>2 IS DISTINCT FROM 'test_failed'
                          FROM jsonb_each(m.outcomes) o) d
                 ORDER BY d.lane, d.id DESC) d ON d.lane = e.id::text
-   CROSS JOIN LATERAL (SELECT d.status <> 'succeeded' AND d.needs_subscription
+   CROSS JOIN LATERAL (SELECT NOT d.was_accepted AND d.needs_subscription
                               AND NOT ${subscribesSql('m.type')} AS is_unsubscribed) s
     LEFT JOIN LATERAL (SELECT a.status, a.started_at
                          FROM ${schema}.webhook_attempts a
@@ -59,7 +61,7 @@ const endpointStatesSql = (schema: string): string => `
                         ORDER BY a.started_at DESC
                         LIMIT 1) a ON true
    WHERE (d.status IS NOT NULL OR a.started_at IS NOT NULL)
-     AND (e.id IS NOT NULL OR ($endpoint::uuid IS NULL AND d.status <> 'succeeded'))`;
+     AND (e.id IS NOT NULL OR $endpoint::uuid IS NULL)`;
 
 /** Defines the CTE `own`, with the endpoints of `$tenant`. `$endpoint` is one of them, or null for all. */
 const tenantEndpointsCteSql = (schema: string): string => `
@@ -168,7 +170,10 @@ interface MessageDetailRow extends MessageRow {
 }
 
 function toMessageSummary({ id, type, subject, key, endpoints }: MessageRow): MessageSummary {
-  const removed = endpoints.filter(({ isRemoved }) => isRemoved).map(({ endpointId }) => endpointId);
+  const removedIn = (wanted: MessageState): string[] =>
+    endpoints.filter(({ isRemoved, state }) => isRemoved && state === wanted).map(({ endpointId }) => endpointId);
+  const notSentToRemoved = removedIn('not_sent');
+  const acceptedByRemoved = removedIn('accepted');
   return {
     id: messageIdOf(id),
     type,
@@ -184,7 +189,8 @@ function toMessageSummary({ id, type, subject, key, endpoints }: MessageRow): Me
         ...(isFiltered && { filtered: true }),
         ...(isUnsubscribed && { unsubscribed: true }),
       })),
-    ...(removed.length > 0 && { notSentToRemoved: removed }),
+    ...(notSentToRemoved.length > 0 && { notSentToRemoved }),
+    ...(acceptedByRemoved.length > 0 && { acceptedByRemoved }),
   };
 }
 
@@ -195,7 +201,7 @@ export const filterableStates = ['waiting', 'accepted', 'failed', 'not_sent', 'b
 const maxUuid = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
 
 /** Returns the smallest UUID of version 7 of a time, as a bound for message ids. Without a time, returns `fallback`. */
-function smallestUuidAt(time: Date | undefined, fallback: string): string {
+export function smallestUuidAt(time: Date | undefined, fallback: string): string {
   if (time === undefined) return fallback;
   const hex = Math.max(0, time.getTime()).toString(16).padStart(12, '0');
   return `${hex.slice(0, 8)}-${hex.slice(8)}-7000-8000-000000000000`;

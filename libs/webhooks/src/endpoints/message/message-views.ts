@@ -97,7 +97,8 @@ export interface EndpointAttempt extends WebhookAttempt {
 
 /**
  * A message's state at one endpoint. `failed` includes messages that were due while the endpoint was disabled.
- * `not_sent` means that it was cancelled or filtered, or that the endpoint has unsubscribed from its type.
+ * `not_sent` means that it was cancelled or filtered, or that the endpoint has unsubscribed from its type. An
+ * `accepted` message stays so, whatever becomes of a resend.
  */
 export type MessageState = 'waiting' | 'accepted' | 'failed' | 'not_sent';
 
@@ -105,7 +106,7 @@ export type MessageState = 'waiting' | 'accepted' | 'failed' | 'not_sent';
 export interface MessageAtEndpoint {
   readonly endpointId: string;
   readonly state: MessageState;
-  /** When a waiting message is due. The time is in the past while it is being sent. */
+  /** When a waiting message, or the resend of an accepted one, is due. The time is in the past while it is being sent. */
   readonly nextAttemptAt: Date | undefined;
   /** How many messages with the same subject wait for this one at an ordered endpoint. */
   readonly blocks?: number;
@@ -113,7 +114,7 @@ export interface MessageAtEndpoint {
   readonly waitsFor?: string;
   /** Set if the message is `not_sent` because of `skip`. */
   readonly skipped?: true;
-  /** Set if the message is `not_sent` because the `filter` of the endpoint's format refused it. */
+  /** Set if the `filter` of the endpoint's format refused it last. Unless it was accepted before, it is `not_sent`. */
   readonly filtered?: true;
   /** Set if the message is `not_sent`, and the endpoint doesn't subscribe to its type now. */
   readonly unsubscribed?: true;
@@ -133,6 +134,8 @@ export interface MessageSummary {
   readonly endpoints: readonly MessageAtEndpoint[];
   /** The ids of the endpoints that were removed before they accepted the message. The filter `not_sent` finds it. */
   readonly notSentToRemoved?: readonly string[];
+  /** The ids of the endpoints that were removed after they had accepted the message. */
+  readonly acceptedByRemoved?: readonly string[];
 }
 
 /** A published message with its body and its attempts. */

@@ -2,10 +2,12 @@ import { MAX, NIL } from 'uuid';
 import { messageIdOf } from '../../core/sign/values';
 import { toEndpointView } from '../endpoint/endpoint-store';
 import type { Repeatable, WebhookEndpoint } from '../endpoint/endpoint-views';
+import { countUnsubscribed } from '../endpoint/unsubscribed-messages';
+import { messagesAsCsv, messagesPerChunk } from '../log/message-csv';
 import { decodeCursor } from '../log/message-log';
 import { containingNameSql } from '../log/message-search';
 import { messagesPerPage, type MessageSummary, type WebhookPage } from '../message/message-views';
-import { type MissedCount, type MissedFilter, readMissed } from './missed-messages';
+import { type MissedCount, type MissedFilter, readAllMissed, readMissed } from './missed-messages';
 import { recoverEndpoint } from './recover-endpoint';
 import type { TenantScope } from './tenant-scope';
 
@@ -50,6 +52,30 @@ export class PortalCalls {
       const next = ids.length > messagesPerPage ? messageIdOf(pageIds.at(-1)!) : undefined;
       return { ...count, items: await parts.order.addPositions(tenant, messages), next };
     });
+  }
+
+  /** Exports all messages that {@link missed} lists with this filter as CSV, however many they are. */
+  async exportMissed(endpointId: string, filter: MissedFilter): Promise<AsyncIterable<string>> {
+    const { tenant, parts } = this.scope;
+    const { row, ids } = await this.scope.withEndpoint(endpointId, async (found) => ({
+      row: found.row,
+      ids: await readAllMissed(parts.tables, found.row, filter),
+    }));
+    const readChunk = (offset: string): Promise<WebhookPage<MessageSummary>> =>
+      this.scope.runExclusive(async () => {
+        const end = Number(offset) + messagesPerChunk;
+        const messages = await parts.log.readMany(tenant, row.id, ids.slice(Number(offset), end));
+        return {
+          items: await parts.order.addPositions(tenant, messages),
+          next: end < ids.length ? String(end) : undefined,
+        };
+      });
+    return messagesAsCsv(await readChunk('0'), readChunk, new Map([[row.id, row.description ?? '']]));
+  }
+
+  /** Counts the messages that aren't sent to an endpoint because it has unsubscribed from their types. */
+  countUnsubscribed(endpointId: string): Promise<number> {
+    return this.scope.withEndpoint(endpointId, ({ row }) => countUnsubscribed(this.scope.parts.tables, row));
   }
 
   /** Starts a recovery of the messages that {@link missed} has listed with this filter. */

@@ -6,13 +6,13 @@ import type { TenantScope } from './tenant-scope';
 /**
  * Starts the recovery of a tenant's endpoint, once for each idempotency key, and returns its progress.
  *
- * @param shown narrows the recovery to what a list has shown
+ * Its last parameter has what the public options can't select, such as the time of a list.
  */
 export async function recoverEndpoint(
   scope: TenantScope,
   endpointId: string,
   options: RecoveryOptions,
-  shown: Pick<MissedFilter, 'state' | 'asOf'>,
+  { state, asOf, allWaiting = false }: Pick<MissedFilter, 'state' | 'asOf' | 'allWaiting'>,
 ): Promise<Recovery> {
   const { tenant } = scope;
   const { filteredBacklog, recoveries, repeats, turns } = scope.parts;
@@ -21,7 +21,7 @@ export async function recoverEndpoint(
   await repeats.runOnce(tenant, idempotentCallDigest(options, tenant, 'recover', row.id), async () => {
     begun = await turns.run(tenant, async () => {
       if (content) await filteredBacklog.discard({ ...row, ...content });
-      return recoveries.begin(row, { ...options, state: shown.state, asOf: shown.asOf });
+      return recoveries.begin(row, { ...options, state, asOf, allWaiting });
     });
   });
   return begun ?? (await scope.runExclusive(() => recoveries.progress(row))) ?? emptyRecovery();

@@ -9,7 +9,7 @@ import type { TimeSpan, WebhookAttempt } from '../message/message-views';
 import type { TenantTables } from '../message/tenant-tables';
 import { missedStates } from '../message/missed.sql';
 import { withInputErrors } from './failed-messages';
-import { missedConditions, type MissedFilter } from './missed-messages';
+import { type CreationSpan, missedConditions, type MissedFilter } from './missed-messages';
 import type { Repeatable } from '../endpoint/endpoint-views';
 
 /** How far `recover` has come. `count` is the sum of the four other numbers. */
@@ -36,10 +36,11 @@ export interface Recovery {
 }
 
 /**
- * The options of `recover`. `from` and `until` select failed messages by when they failed. Waiting ones are always
- * sent.
+ * The options of `recover`. `from` and `until` select failed messages by when they failed, and don't apply to waiting
+ * ones. `createdFrom` and `createdUntil` select among the `missed` messages by when they were published, as the
+ * portal's list does. So they leave out waiting messages that are on their way.
  */
-export interface RecoveryOptions extends TimeSpan, Repeatable {
+export interface RecoveryOptions extends CreationSpan, TimeSpan, Repeatable {
   /**
    * How long sending takes, at most 24 hours. Default: at the endpoint's `perSecond`, or else 25 messages per second,
    * in at most an hour.
@@ -165,8 +166,12 @@ export class Recoveries {
    *
    * @throws WebhookInputError
    */
-  async begin(endpoint: EndpointRow, { spreadOver, ...filter }: RecoveryOptions & MissedFilter): Promise<Recovery> {
-    read.span(filter.from && read.time(filter.from, 'from'), filter.until && read.time(filter.until, 'until'));
+  async begin(endpoint: EndpointRow, { spreadOver, ...given }: RecoveryOptions & MissedFilter): Promise<Recovery> {
+    read.span(given.from && read.time(given.from, 'from'), given.until && read.time(given.until, 'until'));
+    const createdFrom = given.createdFrom && read.time(given.createdFrom, 'createdFrom');
+    const createdUntil = given.createdUntil && read.time(given.createdUntil, 'createdUntil');
+    read.span(createdFrom, createdUntil, ['createdFrom', 'createdUntil']);
+    const filter = { ...given, createdFrom, createdUntil };
     const earlier = await this.progress(endpoint);
     if (earlier?.state === 'sending') return earlier;
     const ids = await withInputErrors(() => this.beginOperations(endpoint, filter, spreadOver));
@@ -182,7 +187,7 @@ export class Recoveries {
   /** Starts one operation for the waiting deliveries and one for the failed ones, if any match. Returns their ids. */
   private async beginOperations(
     endpoint: EndpointRow,
-    filter: MissedFilter,
+    filter: MissedFilter & TimeSpan,
     spreadOver: Duration | undefined,
   ): Promise<string[]> {
     // Waiting ones come first, because those that the second operation queues must not get an extra attempt as well.

@@ -19,7 +19,7 @@ import type {
 import type { ShownSecrets } from '../endpoint/secrets';
 import { WebhookInputError, WebhookStateError } from '../../core/errors';
 import { attemptStatistics, type EndpointStatistics, type StatisticsPeriod } from '../log/attempt-statistics';
-import { messagesAsCsv } from '../log/message-csv';
+import { messagesAsCsv, messagesPerChunk } from '../log/message-csv';
 import { parseSearch } from '../log/message-search';
 import {
   type EndpointAttempt,
@@ -42,8 +42,6 @@ import { idempotentCallDigest } from './repeats';
 import { type TenantParts, TenantScope } from './tenant-scope';
 
 const endpointsPerPage = 100;
-/** How many messages the CSV export reads at a time. */
-const messagesPerChunk = 500;
 
 /**
  * The endpoints and messages of one tenant. Ids of other tenants don't exist here: they throw `WebhookNotFoundError`,
@@ -118,6 +116,7 @@ export class TenantWebhooks {
   /**
    * Changes the given settings. After a change of the URL or the headers, waiting messages are sent at once.
    * Unsubscribing from a type stops a running recovery, and ends `failingSince` if only the dropped types have failed.
+   * After subscribing to it again, the messages that were left out count as failed.
    *
    * @throws WebhookNotFoundError, WebhookInputError
    */
@@ -321,9 +320,10 @@ export class TenantWebhooks {
   }
 
   /**
-   * Sends a message to an endpoint again, with the same id, even if it was accepted. A waiting message gets an extra
-   * attempt, which leaves its schedule as it is; then the call waits up to three seconds for the outcome. The filter of
-   * the endpoint's format decides again, so a filtered message is only sent if the filter now lets it pass.
+   * Sends a message to an endpoint again, with the same id, even if it was accepted, which it then stays. A waiting
+   * message gets an extra attempt, which leaves its schedule as it is; then the call waits up to three seconds for the
+   * outcome. The filter of the endpoint's format decides again, so a filtered message is only sent if the filter now
+   * lets it pass.
    *
    * @throws WebhookNotFoundError; WebhookStateError for a disabled endpoint, and for a message that waits for another
    *   one
@@ -358,7 +358,8 @@ export class TenantWebhooks {
    * @throws WebhookNotFoundError, WebhookInputError; WebhookStateError for a disabled endpoint
    */
   async recover(endpointId: string, options: RecoveryOptions = {}): Promise<Recovery> {
-    return recoverEndpoint(this.scope, endpointId, options, {});
+    const allWaiting = !options.createdFrom && !options.createdUntil;
+    return recoverEndpoint(this.scope, endpointId, options, { allWaiting });
   }
 
   /**

@@ -110,6 +110,7 @@ async function subscribeTo({ own, endpoint, say }: Turn, eventTypes: Settings['e
   say(`subscribes ${endpoint.name} to ${listed(eventTypes)}`);
   const { failingSince } = await own.update(endpoint.id, { eventTypes });
   endpoint.settings.eventTypes = eventTypes;
+  for (const copy of endpoint.copies) copy.subscriptionChanged();
   // The product decides, because it also counts the attempts that made no request.
   if (failingSince === undefined) endpoint.unsubscribedFromFailures();
 }

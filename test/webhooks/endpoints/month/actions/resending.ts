@@ -48,7 +48,9 @@ export const resend: Action = {
 /** Those of the last four weeks: clean-up may have deleted older ones. */
 function missed({ world, endpoint }: Turn): { from: Date; copies: Copy[] } {
   const from = world.clock.now - 28 * day;
-  const copies = endpoint.copies.filter(({ isMissed, isWanted, endedAt }) => isMissed && isWanted && endedAt >= from);
+  const copies = endpoint.copies.filter(
+    ({ shownState, endedAt, isMissed }) => isMissed && shownState === 'failed' && endedAt >= from,
+  );
   return { from: new Date(from), copies };
 }
 

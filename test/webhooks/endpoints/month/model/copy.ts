@@ -65,6 +65,10 @@ export class Copy {
   /** Whether it had ended, and a person sent it again. Its retries don't disable the endpoint. */
   isResent = false;
   hasFailed = false;
+  /** Whether it was accepted at any time. The customer then sees it as accepted, whatever becomes of a resend. */
+  wasAccepted = false;
+  /** Whether it fell due while the endpoint didn't subscribe to its type. */
+  private wasDropped = false;
   private hasHadTurn = false;
   private asked: Asked | undefined;
   private failures = 0;
@@ -89,7 +93,7 @@ export class Copy {
 
   /** The state that the customer sees. What was due at a disabled endpoint has failed. */
   get shownState(): MessageState {
-    if (this.state === 'accepted') return 'accepted';
+    if (this.wasAccepted) return 'accepted';
     if (this.endpoint.removed || !this.isWanted) return 'not_sent';
     return this.isMissed ? 'failed' : this.state;
   }
@@ -136,6 +140,7 @@ export class Copy {
     this.asked = { at: now, isClick, isExtra: isClick && mayBeHeld && 'if held' };
     this.inOrder = this.holdsPlace;
     this.isSkipped = false;
+    this.wasDropped = false;
     this.isResent = true;
     this.state = 'waiting';
     this.waitingSince = now;
@@ -148,6 +153,14 @@ export class Copy {
     this.end('not_sent', now);
     this.isMissed = false;
     this.isSkipped = true;
+  }
+
+  /** A dropped message is a failed one once the endpoint subscribes to its type again. */
+  subscriptionChanged(): void {
+    if (!this.wasDropped || !this.isWanted || this.wasAccepted) return;
+    this.wasDropped = this.inOrder = false;
+    this.isMissed = this.hasFailed = true;
+    this.state = 'failed';
   }
 
   leaveOrder(now: number): void {
@@ -249,6 +262,8 @@ export class Copy {
     const isUnwanted = state === 'not_sent' && this.obstacle() === 'unsubscribed';
     this.isMissed = state !== 'accepted' && !this.message.isTest && !isUnwanted;
     this.hasFailed ||= this.isMissed;
+    this.wasDropped = isUnwanted;
+    this.wasAccepted ||= state === 'accepted';
     this.state = state;
     this.endedAt = now;
     this.asked = undefined;

@@ -19,7 +19,7 @@ interface Known {
   readonly now: number;
 }
 
-const wanted = (copies: readonly Copy[]): Copy[] => copies.filter(({ isWanted }) => isWanted);
+const wanted = (copies: readonly Copy[]): Copy[] => copies.filter((copy) => copy.isWanted && !copy.wasAccepted);
 
 const lastOf = (logged: readonly Exchange[]): Exchange | undefined =>
   logged.toSorted((a, b) => a.startedAt - b.startedAt).at(-1);
