@@ -6,7 +6,14 @@ export { healthResult, isOurHealthDetail } from './health-result';
 export { keepNames } from './keep-names';
 export { type FieldKinds, type ReadFieldsOptions, type Fields, InputReader, isTrackingParameter } from './input-reader';
 export { continueWithoutPackage, installAdvice } from './optional-packages';
-export { findLoadedVersion, libraryVersion, undiciProblem, warnOfOutdatedPeers } from './versions';
+export {
+  findLoadedVersion,
+  isOlder,
+  libraryVersion,
+  lowestPeerVersions,
+  undiciProblem,
+  warnOfOutdatedPeers,
+} from './versions';
 export { printable } from './printable';
 export { withoutSecrets } from './without-secrets';
 export {

@@ -30,11 +30,12 @@ export const lowestPeerVersions: Readonly<Record<string, string>> = {
   pg: '8.11.0',
   'prom-client': '14.0.0',
   rxjs: '7.1.0',
-  typeorm: '0.3.0',
+  typeorm: '0.3.20',
   'typeorm-transactional': '0.1.1',
 };
 
-const isOlder = (version: string, lowest: string): boolean =>
+/** Whether `version` comes before `lowest`. */
+export const isOlder = (version: string, lowest: string): boolean =>
   version.localeCompare(lowest, 'en', { numeric: true }) < 0;
 
 /** Whether this process has already checked the versions of the peer dependencies. */

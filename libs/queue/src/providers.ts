@@ -28,7 +28,10 @@ import { QueryInserter } from './recording/record/query-inserter';
 import { Ticker } from './upkeep/schedule/ticker';
 import { QueueSeam } from './seam/queue-seam';
 import { TransactionalSends } from './workers/send/transactional-sends';
+import { StandaloneCalls } from './database/transaction/standalone-calls';
 import { SurroundingTransaction } from './database/transaction/surrounding-transaction';
+import { TransactionFinder } from './database/transaction/transaction-finder';
+import { TransactionOpener } from './database/transaction/transaction-opener';
 import { WakeUps } from './database/wake-up/wake-ups';
 import { AttemptObserver, AttemptTally } from './workers/attempt/attempt-observer';
 import { CatchUps } from './workers/catch-up/catch-ups';
@@ -59,6 +62,9 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     BuiltInEvents,
     UnwantedEvents,
     CallerTransactions,
+    TransactionFinder,
+    TransactionOpener,
+    StandaloneCalls,
     SurroundingTransaction,
     EventWriter,
     Enqueuer,

@@ -39,7 +39,7 @@ const first = {
   '@willsoto/nestjs-prometheus': '5.2.0',
   'prom-client': '14.2.0',
   'reflect-metadata': '0.1.13',
-  typeorm: '0.3.17',
+  typeorm: lowest(testedPeers.typeorm),
 };
 
 const last = {

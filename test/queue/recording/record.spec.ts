@@ -663,7 +663,7 @@ describe.each(['serializable', 'repeatable read'])('in a database with the defau
     await strict.drop();
   });
 
-  it('uses READ COMMITTED in recorder.transaction and in the workers', async () => {
+  it('uses that level in recorder.transaction, and READ COMMITTED in the workers', async () => {
     const { recorder } = strictApp;
     await recorder.transaction((tx) =>
       recorder.enqueue(tx, Letters, [letter('a'), { ...letter('b'), dedupeKey: 'b' }]),
@@ -672,7 +672,7 @@ describe.each(['serializable', 'repeatable read'])('in a database with the defau
     await until('both are settled', async () => (await settled()).length === 2);
     const seen = await strict.query('SELECT what, isolation, count(*)::int FROM seen GROUP BY 1, 2 ORDER BY 1');
     expect(seen).toEqual([
-      { what: 'INSERT', isolation: 'read committed', count: 2 },
+      { what: 'INSERT', isolation: level, count: 2 },
       { what: 'UPDATE', isolation: 'read committed', count: 4 },
     ]);
   });

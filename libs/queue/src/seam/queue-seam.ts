@@ -12,6 +12,7 @@ import { OwnDatabase } from '../database/connections/own-database';
 import { WorkerDatabase } from '../database/connections/worker-database';
 import { BuiltInEvents } from '../recording/reactions/built-in-events';
 import { Reactions } from '../recording/reactions/reactions';
+import type { TransactionHandle } from '../database/clients/adapter';
 import { callSite } from '../database/transaction/misuse-warnings';
 import { SurroundingTransaction } from '../database/transaction/surrounding-transaction';
 import type { ScanPath } from '../core/delivery/row';
@@ -146,6 +147,14 @@ export class QueueSeam {
     if (surrounding.wouldJoin) return this.recorder.transaction((tx: Transaction) => this.transactions.join(tx, work));
     const call = { name: 'A call for webhooks', site: callSite() } as const;
     return surrounding.runSeparately(call, work);
+  }
+
+  /**
+   * Runs `work` in a new transaction of the application's database client, in which channels can run. It has `READ
+   * COMMITTED` whatever the application's default is, unless the application's own code opens it.
+   */
+  applicationTransaction<T>(work: (tx: TransactionHandle) => Promise<T>): Promise<T> {
+    return this.surrounding.opener.run(work);
   }
 
   /**

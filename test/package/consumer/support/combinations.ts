@@ -52,7 +52,7 @@ export const testedPeers = {
   pg: '^8.11.0',
   'prom-client': '>=14.0.0',
   rxjs: '^7.1.0',
-  typeorm: '^0.3.0 || ^1.0.0',
+  typeorm: '^0.3.20 || ^1.0.0',
   'typeorm-transactional': '>=0.1.1',
 };
 

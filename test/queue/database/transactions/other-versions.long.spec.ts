@@ -26,6 +26,7 @@ describe.each([
   './leaving.slow',
   './ordinary-code/beside-the-mailer.slow',
   './ordinary-code/data-source-transaction.slow',
+  './ordinary-code/ending-transactions.slow',
   './ordinary-code/full-pool.slow',
   './ordinary-code/other-connections.slow',
   './ordinary-code/refused-calls.slow',

@@ -25,8 +25,8 @@ const idleConnectionTimeoutMs = 2_000;
 
 /** The options for beginning a transaction on a {@link ConnectionPool}. */
 interface BeginOptions {
-  /** The isolation level. Default: `READ COMMITTED`. */
-  readonly isolation?: string;
+  /** The isolation level, or null for the session's default. Default: `READ COMMITTED`. */
+  readonly isolation?: string | null;
   /** Returns the columns of a `SELECT` that is sent together with `BEGIN`, for example to apply settings. */
   readonly select?: (client: PoolClient) => string;
   /** How long a new connection may take to answer, in ms. Default: the pool's `query_timeout`. */
@@ -81,7 +81,7 @@ export class ConnectionPool {
     const canRetry = mayRepeat && wasIdle;
     const selectStatement = select ? `; SELECT ${select(client)}` : '';
     // Unlike SELECT, SHOW takes no snapshot.
-    const text = `BEGIN ISOLATION LEVEL ${isolation}; SHOW transaction_read_only${selectStatement}`;
+    const text = `BEGIN${isolation ? ` ISOLATION LEVEL ${isolation}` : ''}; SHOW transaction_read_only${selectStatement}`;
     const onAbort = (): void => destroySocket(client);
     signal?.addEventListener('abort', onAbort, { once: true });
     try {

@@ -1,5 +1,5 @@
 import type { TransactionHandle } from '../clients/adapter';
-import type { OpenWithCallback } from '../clients/application-pool';
+import type { Fate, OpenWithCallback } from '../clients/application-pool';
 import { openTransaction } from '../clients/registry';
 import { getAsyncValue, withAsyncValue } from '../../core/process/async-values';
 import { callSite, MisuseWarnings } from './misuse-warnings';
@@ -37,8 +37,8 @@ export interface FinalStep {
 export class AdoptedTransaction {
   /** The error that prevents the commit, because a failed call could not be undone alone. */
   fatalError: Error | undefined;
-  /** Whether the callback is still running, so that calls can join it. */
-  private isOpen = true;
+  /** How far this level has got. It is `draining` while it waits for its calls and runs its final steps. */
+  state: 'open' | 'draining' | 'committing' | 'rolling back' | Fate = 'open';
   /** The modules' scopes around the callback. */
   private readonly outerScopes = Scope.all();
   /** The ends of the latest savepoint and of the calls after it. A savepoint begins after all earlier ones. */
@@ -54,13 +54,17 @@ export class AdoptedTransaction {
   private caller = AdoptedTransaction.nearest();
   /** The keys that calls in this level have locked at once, each with the connection that has the lock. */
   private locks: Map<string, object> | undefined;
-  private outcomeListeners: ((isCommitted: boolean) => void)[] | undefined;
+  private endListeners: ((fate: Fate) => void)[] | undefined;
 
-  /** @param source the data source, whose modules may all join */
+  /**
+   * @param source the data source, whose modules may all join
+   * @param isCall whether this level is only a joined call, which has no outcome of its own
+   */
   private constructor(
     private readonly source: object,
     readonly tx: TransactionHandle,
-    private readonly parent: AdoptedTransaction | undefined,
+    readonly parent: AdoptedTransaction | undefined,
+    readonly isCall: boolean,
   ) {}
 
   /**
@@ -75,11 +79,24 @@ export class AdoptedTransaction {
     return parent.takeTurn(true, () => AdoptedTransaction.runLevel(source, open, parent));
   }
 
+  /** Returns the innermost one around the calling code that has neither resolved nor rejected. */
+  static around(source: object): AdoptedTransaction | undefined {
+    return AdoptedTransaction.all()
+      .find((candidate) => candidate.source === source)
+      ?.findUnfinished();
+  }
+
   /** Returns the innermost one around the calling code whose callback is still running. */
   static of(source: object): AdoptedTransaction | undefined {
-    let adopted = AdoptedTransaction.all().find((candidate) => candidate.source === source);
+    let adopted = AdoptedTransaction.around(source);
     while (adopted && !adopted.isOpen) adopted = adopted.parent;
     return adopted;
+  }
+
+  /** Returns the one whose callback has started the calling code, if it is now ending. The code may have left it. */
+  static nearestEnding(): AdoptedTransaction | undefined {
+    const nearest = AdoptedTransaction.nearest()?.findUnfinished();
+    return nearest?.isOpen ? undefined : nearest;
   }
 
   /** Runs `work` outside the adopted transaction of `source`, or outside all if no source is given. */
@@ -116,19 +133,27 @@ export class AdoptedTransaction {
     source: object,
     open: OpenWithCallback<T>,
     parent: AdoptedTransaction | undefined,
+    isCall = false,
   ): Promise<T> {
     let adopted: AdoptedTransaction | undefined;
     let isKept = false;
     try {
       const result = await open((tx, callback) => {
-        adopted = new AdoptedTransaction(source, tx, parent);
+        // The option `transaction` may run this again.
+        adopted?.end(false);
+        adopted = new AdoptedTransaction(source, tx, parent, isCall);
         return adopted.runAdoptedCallback(callback);
       });
       isKept = true;
       return result;
     } finally {
-      adopted?.reportOutcome(isKept);
+      adopted?.end(isKept);
     }
+  }
+
+  /** Whether the callback is still running, so that calls can join it. */
+  get isOpen(): boolean {
+    return this.state === 'open';
   }
 
   /** Whether no scope of a module has begun between this callback and the calling code. */
@@ -168,9 +193,17 @@ export class AdoptedTransaction {
     else (this.finalSteps ??= []).push(step);
   }
 
-  /** Resolves to true after the outermost commit, and to false after a rollback. Call it from a running call. */
-  waitForOutcome(): Promise<boolean> {
-    return new Promise((resolve) => (this.outcomeListeners ??= []).push(resolve));
+  /** Resolves when this level has ended. A released savepoint counts as committed. */
+  waitForEnd(): Promise<Fate> {
+    const { state } = this;
+    if (state === 'committed' || state === 'rolled back') return Promise.resolve(state);
+    return new Promise((resolve) => (this.endListeners ??= []).push(resolve));
+  }
+
+  /** Resolves to true after the outermost commit, and to false after a rollback. */
+  async waitForOutcome(): Promise<boolean> {
+    const isKept = (await this.waitForEnd()) === 'committed';
+    return isKept && this.parent ? await this.parent.waitForOutcome() : isKept;
   }
 
   /**
@@ -182,8 +215,9 @@ export class AdoptedTransaction {
     try {
       try {
         result = await this.enter(callback);
+        this.state = 'draining';
       } finally {
-        this.isOpen = false;
+        if (this.isOpen) this.state = 'rolling back';
         this.caller = undefined;
         if (this.running?.size) await Promise.all(this.running).finally(warnings.watchWaitForStatements());
       }
@@ -192,8 +226,10 @@ export class AdoptedTransaction {
       // PostgreSQL would answer the COMMIT of an aborted transaction with a silent rollback.
       if (this.hasFailedCall) await openTransaction(this.tx).query(`SELECT '' AS intact`, []);
       if (this.finalSteps) for (const step of this.finalSteps) await step.run();
+      this.state = 'committing';
       return result;
     } catch (error) {
+      this.state = 'rolling back';
       // A loop that retries the transaction looks for the conflict, and not for what has followed from it.
       throw this.conflict !== undefined && isAbortedError(error) ? this.conflict : error;
     } finally {
@@ -214,7 +250,7 @@ export class AdoptedTransaction {
     running.add(ended);
     try {
       if (turn) await turn.finally(warnings.watchWaitForLock(callSite()));
-      return await AdoptedTransaction.runLevel(this.source, (around) => around(this.tx, work), this);
+      return await AdoptedTransaction.runLevel(this.source, (around) => around(this.tx, work), this, true);
     } finally {
       running.delete(ended);
       if (this.savepoint === ended) this.savepoint = undefined;
@@ -222,12 +258,17 @@ export class AdoptedTransaction {
     }
   }
 
-  /** Tells the listeners of the end. A released savepoint ends as its parent does, which keeps its locks. */
-  private reportOutcome(isKept: boolean): void {
+  /** Returns this level, or else the innermost one around it, to which a call that begins now belongs. */
+  private findUnfinished(): AdoptedTransaction | undefined {
+    const hasEnded = this.isCall ? !this.isOpen : this.state === 'committed' || this.state === 'rolled back';
+    return hasEnded ? this.parent?.findUnfinished() : this;
+  }
+
+  /** Records the level's outcome. The locks of a released savepoint pass to its parent. */
+  private end(isKept: boolean): void {
+    const fate = isKept ? 'committed' : 'rolled back';
+    this.state = fate;
     if (isKept && this.locks) for (const [key, connection] of this.locks) this.parent?.noteLock(key, connection);
-    for (const listener of this.outcomeListeners ?? []) {
-      if (isKept && this.parent) void this.parent.waitForOutcome().then(listener);
-      else listener(isKept);
-    }
+    for (const listener of this.endListeners ?? []) listener(fate);
   }
 }

@@ -38,11 +38,11 @@ export function findAwaitingTransaction(): 'client' | 'module' | undefined {
   return isScopeFrame(found) ? 'module' : 'client';
 }
 
-/** Whether the callback of a module's transaction awaits the write that TypeORM is about to send. */
-export function isWriteAwaited(): boolean {
-  const names = readCallStack();
-  return names.some(isScopeFrame) && !names.some(cachesResult);
-}
+/** Whether the callback of a module's transaction awaits the calling code. */
+export const isScopeAwaiting = (): boolean => readCallStack().some(isScopeFrame);
+
+/** Whether the database client is about to write the result of a read to its cache table. */
+export const isCacheWrite = (): boolean => readCallStack().some(cachesResult);
 
 /** Counts the levels of adopted transactions that await the calling code, including those that it has left. */
 export const countAwaitingLevels = (): number =>

@@ -19,6 +19,11 @@ export interface TransactionPackage {
    */
   current(isSeparate: boolean): TransactionHandle | undefined;
   /**
+   * Returns the transaction that the calling method has joined, for a package that stops handing it out before the
+   * commit or rollback.
+   */
+  withdrawn?(): TransactionHandle | undefined;
+  /**
    * Makes each `@Transactional()` method leave the adopted transaction around it, so that its propagation alone decides
    * what its calls join. It is called at the start.
    */

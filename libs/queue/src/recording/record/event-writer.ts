@@ -21,7 +21,7 @@ import {
   type Transaction,
 } from '../../database/transaction/caller-transaction';
 import { SingleStatement } from '../../database/transaction/single-statement';
-import { SurroundingTransaction } from '../../database/transaction/surrounding-transaction';
+import { StandaloneCalls } from '../../database/transaction/standalone-calls';
 import { CommitWatch } from '../../database/wake-up/commit-watch';
 import { type LeaseOffer, RecordedLeases } from '../lease/recorded-leases';
 import { currentCause } from '../story/cause';
@@ -76,7 +76,7 @@ export class EventWriter {
   constructor(
     private readonly queue: Queue,
     private readonly transactions: CallerTransactions,
-    private readonly surrounding: SurroundingTransaction,
+    private readonly standalone: StandaloneCalls,
     private readonly channels: ChannelRegistry,
     private readonly unwanted: UnwantedEvents,
     private readonly inserter: DeliveryInserter,
@@ -169,9 +169,9 @@ export class EventWriter {
     const needsClient = !plan || plan.queries.length > 0;
     const locksKeys = !needsClient && (!fitsOneStatement(plan) || row?.keyed !== undefined);
     if (needsClient || locksKeys || (row && !row.insertWithEvent)) {
-      return this.surrounding.runBriefTransaction(work, needsClient, locksKeys);
+      return this.standalone.runBriefTransaction(work, needsClient, locksKeys);
     }
-    return row ? this.surrounding.runStatementOrTransaction(work) : this.surrounding.runSingleStatement(work);
+    return row ? this.standalone.runStatementOrTransaction(work) : this.standalone.runSingleStatement(work);
   }
 
   // Step 3: write

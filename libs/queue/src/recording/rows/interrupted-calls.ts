@@ -11,7 +11,7 @@ import {
 } from '../../database/transaction/caller-transaction';
 import { describeCallers, type NamedCall } from '../../database/transaction/misuse-warnings';
 import { isAbortedError } from '../../database/transaction/refusals';
-import type { SurroundingTransaction } from '../../database/transaction/surrounding-transaction';
+import type { StandaloneCalls } from '../../database/transaction/standalone-calls';
 import type { TransactionFate } from '../../database/transaction/transaction-fate';
 import type { EventRow } from '../record/event-row';
 import type { RecordedEvent } from '../record/plan';
@@ -25,7 +25,7 @@ export class InterruptedCalls {
   constructor(
     private readonly kind: RowKind,
     private readonly queue: Queue,
-    private readonly surrounding: SurroundingTransaction,
+    private readonly standalone: StandaloneCalls,
   ) {
     this.logger = new DeliveriesLogger(kind.logContext);
   }
@@ -48,7 +48,7 @@ export class InterruptedCalls {
     const isOvertaken = watch && mayBeOvertaken(error) && !(watch.isInAutocommit && hasTx);
     const fate = isOvertaken && (await this.queue.runningCalls.track(watch.read(error, call.joined?.xid)));
     if (fate === 'rolled back') return this.drop(named, row.eventId);
-    if (fate === 'missed') return await this.surrounding.runAlone(named, () => call.writeAlone(row));
+    if (fate === 'missed') return await this.standalone.run(named, () => call.writeAlone(row));
     const recorded = fate === 'committed' && (await this.finishAfterCommit(call, error));
     if (recorded) return recorded;
     if (call.isWriting) this.logAbort(named, error);
@@ -98,7 +98,7 @@ export class InterruptedCalls {
   /** Repeats a call that its transaction's commit has overtaken. */
   private async repeatAlone(call: RowCall, row: EventRow): Promise<RecordedEvent> {
     try {
-      return await this.surrounding.runAlone(call.named, () => call.writeAlone(row));
+      return await this.standalone.run(call.named, () => call.writeAlone(row));
     } catch (error) {
       // The event exists already if the client has dropped the result of the statement that stored it.
       if (isDuplicateEvent(error)) return { eventId: row.eventId, deliveries: [], queried: 0 };

@@ -5,8 +5,6 @@
 // statement too, which no batch defers. So a repeat writes neither a row nor an event.
 import { v7 as uuidv7 } from 'uuid';
 import { DeliveriesError } from '../../core/errors';
-import type { TransactionHandle } from '../../database/clients/adapter';
-import { hasEnded } from '../../database/clients/registry';
 import { codeOf } from '../../database/connections/connection-errors';
 import type { OwnDatabase } from '../../database/connections/own-database';
 import type { Queue } from '../../database/queue';
@@ -16,7 +14,7 @@ import { type LockCheck, withLockCheck } from '../../database/transaction/locked
 import { MaybeFloating } from '../../database/transaction/maybe-floating';
 import { callSite, describeCallers, type NamedCall } from '../../database/transaction/misuse-warnings';
 import type { SurroundingTransaction } from '../../database/transaction/surrounding-transaction';
-import { TransactionFate } from '../../database/transaction/transaction-fate';
+import { type FateSources, watchFate } from '../../database/transaction/transaction-fate';
 import { DeliveryRecorder } from '../record/delivery-recorder';
 import type { RecordedEvent } from '../record/plan';
 import { InterruptedCalls } from './interrupted-calls';
@@ -31,6 +29,7 @@ import type { EventWithRow, RowKind } from './row-kind';
 export class RowRecorder {
   private readonly inserter: RowInserter;
   private readonly interrupted: InterruptedCalls;
+  private readonly fateSources: FateSources;
 
   constructor(
     private readonly kind: RowKind,
@@ -38,10 +37,11 @@ export class RowRecorder {
     private readonly recorder: DeliveryRecorder,
     private readonly transactions: CallerTransactions,
     private readonly surrounding: SurroundingTransaction,
-    private readonly database: OwnDatabase,
+    database: OwnDatabase,
   ) {
     this.inserter = new RowInserter(queue.schema, kind);
-    this.interrupted = new InterruptedCalls(kind, queue, surrounding);
+    this.interrupted = new InterruptedCalls(kind, queue, surrounding.standalone);
+    this.fateSources = { finder: surrounding.finder, pool: queue.applicationPool, database };
   }
 
   /**
@@ -101,7 +101,7 @@ export class RowRecorder {
       alone: () => write(),
       drop: () => this.interrupted.drop(named, row.eventId),
     };
-    const watch = this.watchFate(given.tx);
+    const watch = watchFate(this.fateSources, given.tx);
     if (!watch && given.tx === undefined) return await this.surrounding.useWithoutScope(named, ways);
     try {
       return await (given.tx === undefined ? this.surrounding.use(named, ways) : ways.join(given.tx));
@@ -119,20 +119,7 @@ export class RowRecorder {
     };
     const join = (tx: Transaction): Promise<RecordedEvent> => this.transactions.join(tx, write);
     if (given.tx !== undefined) return join(given.tx);
-    const alone = (): Promise<RecordedEvent> => this.surrounding.runBriefTransaction(write, true);
+    const alone = (): Promise<RecordedEvent> => this.surrounding.standalone.runBriefTransaction(write, true);
     return this.surrounding.use(named, { join, alone, drop: () => this.interrupted.drop(named, uuidv7()) });
-  }
-
-  /** Begins to watch how the call's transaction ends. Returns undefined if the call has no transaction. */
-  private watchFate(given: Transaction | undefined): TransactionFate | undefined {
-    const { tx, scope } = this.surrounding.locate(given);
-    if (!tx && !scope) return undefined;
-    const followed = this.queue.applicationPool?.followed(scope?.statements.client.connection ?? tx);
-    const isOfMethod = given === undefined && !scope && !followed;
-    // A nested transactional method keeps its package's transaction after the end, while the outermost one loses it.
-    if (isOfMethod && hasEnded(tx)) return undefined;
-    const fate = new TransactionFate(this.database, scope, followed?.watchFate(), tx as TransactionHandle | undefined);
-    if (isOfMethod) fate.watchMethod();
-    return fate;
   }
 }

@@ -5,7 +5,7 @@ import type { KnownHandlers } from '../../channels/registry/known-handlers';
 import { tuning } from '../../channels/registry/tuning';
 import type { WorkerDatabase } from '../../database/connections/worker-database';
 import type { Queue } from '../../database/queue';
-import { AdoptedTransaction } from '../../database/transaction/adopted-transaction';
+import { createHookTransactions } from '../../database/transaction/hook-transactions';
 import { BacklogCheck } from '../../upkeep/incoming/backlog-check';
 import type { Preparer } from '../../upkeep/incoming/preparer';
 import type { AttemptObserver } from '../attempt/attempt-observer';
@@ -63,7 +63,6 @@ export function createWorkerParts(wiring: WorkerWiring): WorkerParts {
     gate: new SoloGate(wake),
     observer,
     errorDetails: options.errorDetails,
-    openTransaction: (work) => queue.transaction(work),
-    adoptTransaction: (tx, hook) => AdoptedTransaction.adopt(queue.transactionSource, (around) => around(tx, hook)),
+    ...createHookTransactions(queue),
   };
 }

@@ -230,7 +230,7 @@ export class EndpointHealth {
       const changedRows = await this.seam.database.transaction((run) => run(changeHealthSql, values), 10_000);
       return changedRows.length > 0;
     }
-    return this.recorder.transaction(async (tx) => {
+    return this.seam.applicationTransaction(async (tx) => {
       const open = openTransaction(tx);
       await open.query("SET LOCAL statement_timeout = '10s'", []);
       const query = toQuery(this.seam.schema, changeHealthSql, values);

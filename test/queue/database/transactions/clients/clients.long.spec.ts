@@ -14,7 +14,7 @@ const but =
   async (url) => ({ ...(await openClient(url)), ...differences });
 
 testClients({
-  'TypeORM 0.3.0': openers(loadOldest).typeorm,
+  'TypeORM 0.3.20': openers(loadOldest).typeorm,
   'TypeORM 0.3': open.typeorm,
   'Prisma 6': but(open.prisma, { nested: undefined }),
   'MikroORM 7': open.mikroOrm,

@@ -1,9 +1,10 @@
 // A write on another connection would stay after the rollback of the transaction that awaits it, and a retry would repeat it.
 import { EventEmitter } from 'node:events';
 import { TransactionHost } from '@nestjs-cls/transactional';
+import { deliveryEvent } from 'nest-deliveries';
 import { Propagation, runInTransaction } from 'typeorm-transactional';
 import { handlerOf, orderPaid } from '../../../../support/handlers/handlers';
-import { until } from '../../../../support/until';
+import { gate, until } from '../../../../support/until';
 import { outcomeOf, paid, undo, Undone } from '../support';
 import { inRunner, Note, useShops, write } from './shop';
 
@@ -21,7 +22,13 @@ describe('with TypeORM alone', () => {
     }
     if (attempt === 1) await undo();
   });
-  const shop = fixture.share(() => fixture.start('TypeORM', { providers: [handler], typeorm: { cache: true } }));
+  const rowsUploaded = deliveryEvent('rows_uploaded');
+  let importRows: () => Promise<unknown>;
+  const importer = handlerOf(rowsUploaded, { name: 'import', transactional: true, maxAttempts: 2 }, async () => {
+    await importRows();
+  });
+  const providers = [handler, importer];
+  const shop = fixture.share(() => fixture.start('TypeORM', { providers, typeorm: { cache: true } }));
   const notes = () => shop().dataSource.getRepository(Note);
   const query = (text: string) => shop().dataSource.query(text);
 
@@ -66,6 +73,56 @@ describe('with TypeORM alone', () => {
 
     await expect(recorder.transaction(nested)).rejects.toThrow(refusal);
     await expect(dataSource.transaction(nested)).rejects.toThrow(refusal);
+  });
+
+  it.each<[string, (text: string) => Promise<unknown>]>([
+    ['save', (text) => notes().save({ text })],
+    [
+      'an insert after a read',
+      (text) =>
+        notes()
+          .count()
+          .then(() => notes().insert({ text })),
+    ],
+    ['dataSource.transaction', (text) => shop().dataSource.transaction((tx) => tx.save(Note, { text }))],
+  ])("refuses every item of a handler's Promise.all with %s, also after the rollback", async (_, save) => {
+    const items: Promise<unknown>[] = [];
+    importRows = () => {
+      const started = Array.from({ length: 30 }, (__, row) => save(`row ${items.length + row}`));
+      items.push(...started);
+      return Promise.all(started);
+    };
+
+    await shop().recorder.emit(rowsUploaded());
+
+    expect(await fixture.ended()).toMatchObject([{ status: 'failed' }]);
+    await Promise.allSettled(items);
+    expect([items.length, await fixture.count('notes')]).toEqual([60, 0]);
+  });
+
+  it('after a refusal that a nested call has caught, passes only reads and recorder.outside', async () => {
+    const { recorder, dataSource } = shop();
+    const ended = gate();
+    await dataSource.queryResultCache!.synchronize();
+    const later = (work: () => Promise<unknown>) => outcomeOf(ended.passed.then(work));
+
+    const listeners = await recorder.transaction(async () => {
+      await outcomeOf(recorder.transaction(() => notes().insert({ text: 'first' })));
+      return [
+        later(() => notes().insert({ text: 'second' })),
+        later(() => notes().find({ cache: { id: 'later', milliseconds: 1 } })),
+        later(() => recorder.outside(() => notes().insert({ text: 'outside' }))),
+      ];
+    });
+    ended.open();
+
+    expect((await Promise.all(listeners)).map(String)).toEqual([
+      expect.stringMatching(/another connection/),
+      'resolved',
+      'resolved',
+    ]);
+    expect(await fixture.names()).toEqual(['outside']);
+    await query('DELETE FROM "query-result-cache"');
   });
 
   it('lets reads pass, also those that fill the query cache', async () => {

@@ -6,7 +6,7 @@ import { installAdvice } from '../../../../../options/src';
 import type { InContext, PackageModule, TransactionPackage } from '../../transaction/transaction-package';
 import { waitingRunner } from '../typeorm/adapter';
 import { AdoptedTransaction } from '../../transaction/adopted-transaction';
-import type { TransactionOptions } from '../../transaction/application-transactions';
+import { isolationToName, type TransactionOptions } from '../../transaction/application-transactions';
 import { knownConnection } from '../../connections/host-connection';
 import { DeliveriesOptionsError } from '../../../core/errors';
 import { afterCommit, refuseControl } from '../../transaction/late-work';
@@ -35,6 +35,8 @@ export class TypeOrmTransactional implements TransactionPackage {
   private restorers: readonly ((() => void) | undefined)[] | undefined;
   /** Undoes {@link isolateMethods}. */
   private stopIsolating: (() => void) | undefined;
+  /** The transactions that nested methods have joined, by the emitter of each transaction's hooks. */
+  private readonly joinedByHooks = new WeakMap<object, EntityManager>();
 
   constructor(private readonly module: PackageModule) {}
 
@@ -57,12 +59,26 @@ export class TypeOrmTransactional implements TransactionPackage {
     return manager.queryRunner?.isTransactionActive ? manager : undefined;
   }
 
+  /**
+   * Finds a nested method's transaction by its hooks. The package takes the manager away when the outermost method
+   * ends, but keeps the hooks. A method that leaves the transaction gets new ones.
+   */
+  withdrawn(): EntityManager | undefined {
+    const hooks = this.name === undefined ? undefined : currentHooks();
+    return hooks && this.joinedByHooks.get(hooks);
+  }
+
   /** Wraps the method with which the package begins each `@Transactional()` method, whatever its propagation. */
   isolateMethods(): void {
     const { dataSource } = this.module.queue;
     const driver = this.name === undefined ? undefined : storageDriver();
-    this.stopIsolating =
-      driver && replaceMethod(driver, 'run', (run, args) => AdoptedTransaction.leave(() => run(...args), dataSource));
+    if (!driver) return;
+    this.stopIsolating = replaceMethod(driver, 'run', (run, args) => {
+      const hooks = currentHooks();
+      const joined = hooks && this.current();
+      if (joined) this.joinedByHooks.set(hooks, joined);
+      return AdoptedTransaction.leave(() => run(...args), dataSource);
+    });
   }
 
   /** Patches the package and the data source once, to keep concurrent transactions apart and to divert late work. */
@@ -73,21 +89,19 @@ export class TypeOrmTransactional implements TransactionPackage {
   }
 
   /** Opens a transaction through the package. Returns undefined if the data source was not added to it. */
-  open<T>(
-    work: (tx: EntityManager) => Promise<T>,
-    { isolation = 'READ COMMITTED' }: TransactionOptions,
-  ): Promise<T> | undefined {
+  open<T>(work: (tx: EntityManager) => Promise<T>, transactionOptions: TransactionOptions): Promise<T> | undefined {
     const { dataSource } = this.module.queue;
     const connectionName = this.name;
     if (!dataSource || connectionName === undefined) return undefined;
     const { options } = dataSource;
+    const isolation = isolationToName(transactionOptions);
     const inTransaction = async (): Promise<T> => {
       const manager = this.current()!;
       // The package's option would always cost a round trip.
       const client = (await manager.queryRunner!.connect()) as PoolClient;
       const isDefault =
         isolation === 'READ COMMITTED' && !options.isolationLevel && knownConnection(client)?.isReadCommitted;
-      if (!isDefault) await client.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
+      if (isolation && !isDefault) await client.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
       return await work(manager);
     };
     return withOwnStore(() =>
@@ -218,8 +232,14 @@ function loadPackage(): Package {
  * or takes it from late work.
  */
 type Storage =
-  | AsyncLocalStorage<{ readonly storage?: Map<string, unknown> } | undefined>
+  | AsyncLocalStorage<SharedStore | object | undefined>
   | { runAndReturn<T>(work: (values: Record<string, unknown>) => T): T };
+
+/** The store of version 0.5, which all that one transaction starts shares. Since 0.6, each method has its own. */
+interface SharedStore {
+  readonly layers: readonly unknown[];
+  readonly storage?: Map<string, unknown>;
+}
 
 /** The package's wrapper around its storage. Before version 0.5, it is the namespace itself. */
 type StorageDriver = Storage & { readonly context?: Storage };
@@ -228,6 +248,7 @@ type StorageDriver = Storage & { readonly context?: Storage };
 let commonModule:
   | {
       getTransactionalContext?(): StorageDriver | undefined;
+      getHookInContext?(driver: StorageDriver | undefined): object | null | undefined;
       setEntityManagerByDataSourceName?(driver: StorageDriver | undefined, name: string, manager: unknown): void;
     }
   | undefined;
@@ -241,6 +262,12 @@ function storageDriver(): StorageDriver | undefined {
     commonModule ??= {};
     return undefined;
   }
+}
+
+/** Returns the emitter of the current transaction's hooks, such as those of `runOnTransactionCommit`. */
+function currentHooks(): object | undefined {
+  const driver = storageDriver();
+  return commonModule?.getHookInContext?.(driver) ?? undefined;
 }
 
 /** Returns the storage in which typeorm-transactional keeps the current transactions, if it has one. */
@@ -264,15 +291,15 @@ function withoutTransactions<T>(work: () => T): T {
 }
 
 /**
- * Runs `work` with a copy of the package's store. With `AsyncLocalStorage`, all that one transaction starts shares a
- * mutable store, where concurrent transactions would find each other.
+ * Runs `work` with a copy of a {@link SharedStore}, in which concurrent transactions would find each other. Any other
+ * store needs no copy.
  *
  * @param isEnding whether the transaction of a manager takes no more statements
  */
 function withOwnStore<T>(work: () => T, isEnding?: (manager: unknown) => boolean): T {
   const found = storage();
   const store = found && 'getStore' in found && found.getStore();
-  if (!store) return work();
+  if (!store || !('layers' in store)) return work();
   const copy = Object.assign(Object.create(Object.getPrototypeOf(store)), {
     layers: [],
     storage: new Map(store.storage),
@@ -286,8 +313,8 @@ function withOwnStore<T>(work: () => T, isEnding?: (manager: unknown) => boolean
 }
 
 /**
- * Gives each `@Transactional()` inside the module's transactions its own store. A `REQUIRES_NEW` method would otherwise
- * take over the statements of all that runs beside it.
+ * Gives each `@Transactional()` inside the module's transactions its own store. In version 0.5, a `REQUIRES_NEW` method
+ * would otherwise take over the statements of all that runs beside it.
  *
  * @returns the function that undoes this patch
  */

@@ -1,0 +1,3 @@
+import { testNewestTransactional } from './newest-transactional';
+
+testNewestTransactional('CLS_HOOKED');
