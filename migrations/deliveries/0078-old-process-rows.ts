@@ -28,6 +28,15 @@ ON CONFLICT DO NOTHING`,
  WHERE channel IN ('handlers', 'email.handlers') AND status IN ('failed', 'cancelled')
    AND dedupe_key IS NULL AND dedupe_digest IS NOT NULL AND deadline = settled_at`,
 
+    // As in step 69, for the applications that have since started only with 1.9.0, which leaves no such row.
+    `INSERT INTO ${schema}.delivery_applications
+SELECT application, coalesce(application_schema, ''), may_send AND channels <> '{}' FROM ${schema}.delivery_processes
+ON CONFLICT DO NOTHING`,
+    `INSERT INTO ${schema}.delivery_applications
+SELECT application, '*', false FROM ${schema}.delivery_retentions
+ WHERE application NOT IN (SELECT application FROM ${schema}.delivery_applications) GROUP BY application
+ON CONFLICT DO NOTHING`,
+
     `DROP FUNCTION ${schema}.noted_purges`,
   ],
 };

@@ -1,5 +1,4 @@
--- Whether an application has ever sent a channel. Null if it has never started. Reports count too, because 1.9.0 does
--- not call report_application.
+-- Whether an application has ever sent a channel. Null if it has never started.
 CREATE OR REPLACE FUNCTION @schema@.was_worker(application_name text, own_schema text)
 RETURNS boolean
 LANGUAGE plpgsql SECURITY DEFINER
@@ -7,6 +6,6 @@ SET search_path = pg_catalog, pg_temp
 SET jit = off
 AS $$
 BEGIN
-  RETURN (SELECT bool_or(a.is_worker) FROM (TABLE @schema@.delivery_applications UNION ALL SELECT p.application, coalesce(p.application_schema, ''), p.may_send AND p.channels <> '{}' FROM @schema@.delivery_processes p) a
+  RETURN (SELECT bool_or(a.is_worker) FROM @schema@.delivery_applications a
            WHERE a.application = application_name AND a.application_schema IN (coalesce(own_schema, ''), '*'));
 END $$;

@@ -14,6 +14,7 @@ import { startReceiver } from '../support/receiver';
 import { type Features, patient, startShop } from '../support/shop';
 import { verifiedWebhook } from '../support/verify';
 import { dedupedHandler, featuresOf, heldHandler, letters, orderPaid, ordersHandler, reminders } from './application';
+import { smallFixtures } from './fixtures';
 
 const { onCleanup } = useCleanup();
 const ada = { actor: 'ada' };
@@ -31,7 +32,11 @@ async function upgrade(name: FixtureName, providers: Type[], features?: Features
   );
   onCleanup(() => shop.module.close());
   const drain = () => shop.module.get(DeliveryDrainer).drain();
-  return { ...shop, database, drain, fixture: readFixture(name) };
+  const fixture = readFixture(name);
+  // upgrade.slow.spec.ts opens those of the large fixtures.
+  const stored = name in smallFixtures ? fixture.rows.deliveries! : [];
+  for (const { id } of stored) expect(await shop.operations.show(id)).toMatchObject({ id });
+  return { ...shop, database, drain, fixture };
 }
 
 async function upgradeSender(name: FixtureName, ...types: string[]) {
