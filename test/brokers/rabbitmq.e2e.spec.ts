@@ -102,13 +102,17 @@ import { longOnly, longTest } from '../support/long-run';
         await channel.assertQueue('bodies');
         channel.sendToQueue('bodies', envelope);
         channel.sendToQueue('bodies', envelope, { type: 'order.placed', headers: { envelope: 'nest' } });
-        channel.sendToQueue('bodies', Buffer.from('"Zoë"', 'latin1'), {
-          contentType: 'application/json; charset=latin1',
+        channel.sendToQueue('bodies', Buffer.from('name=Zo%EB'), {
+          contentType: 'application/x-www-form-urlencoded; charset=latin1',
         });
         await channel.waitForConfirms();
       });
       const consumer = await startConsumer(fixture, { from: rabbitMq({ url: server.url, queue: 'bodies' }) });
-      expect(await consumer.payloads(3)).toEqual([{ id: '700000000000000101' }, { id: '700000000000000101' }, 'Zoë']);
+      expect(await consumer.payloads(3)).toEqual([
+        { id: '700000000000000101' },
+        { id: '700000000000000101' },
+        { name: 'Zoë' },
+      ]);
     });
 
     test('selects a message by its type or its routing key, and runs each handler once', async () => {

@@ -11,10 +11,13 @@ import {
 } from '@nestjs/common';
 import { DeliveryHandler } from 'nest-deliveries';
 import {
+  Received,
   received,
+  type ReceivedMessage,
   signStandard,
   StandardSecret,
   VerifyWebhook,
+  WebhookInbox,
   WebhookKeyring,
   WebhooksModule,
 } from 'nest-deliveries/webhooks';
@@ -39,6 +42,14 @@ const oversizeLength = 1_500_000;
 
 @Controller('hooks')
 class Hooks {
+  constructor(private readonly inbox: WebhookInbox) {}
+
+  @Post('store')
+  @VerifyWebhook('bank')
+  async store(@Received() message: ReceivedMessage, @Body() body: unknown): Promise<object> {
+    return { ...(await this.inbox.store(message)), bytes: Buffer.from(message.body).toString('latin1'), body };
+  }
+
   @Post('own')
   @HttpCode(200)
   own(@Body('note') note: string): string {
@@ -126,6 +137,56 @@ describe.each(firstInCi(platforms))('on %s', (platform) => {
 
     expect([await post('partner', 5), await post('partner', largeLength)]).toEqual(['verified 5', 'verified 150000']);
     expect(passedCount()).toBe(2);
+  });
+});
+
+describe('behind a middleware for all routes on Express', () => {
+  const shop = fixture.share(() => start('express', { path: '*', method: RequestMethod.ALL }));
+  const json = { 'content-type': 'application/json' };
+  const form = { 'content-type': 'application/x-www-form-urlencoded' };
+  const store = async (headers: object, bytes: string, wire: Buffer = Buffer.from(bytes, 'latin1')) =>
+    JSON.parse(await shop().send('store', { ...headers, ...sign(Buffer.from(bytes, 'latin1')) }, wire));
+
+  it.each<[string, object, string, object?]>([
+    ['malformed JSON', json, '{"a":'],
+    ['large, malformed JSON', json, `{"a":"${'x'.repeat(largeLength)}`],
+    ['JSON that is no object', json, 'null'],
+    ['an unknown encoding', { ...json, 'content-encoding': 'UTF-8' }, '{"a":1}', { a: 1 }],
+    ['an unknown encoding and no bytes', { ...json, 'content-encoding': 'UTF-8' }, '', {}],
+    ['a charset that the parser refuses', { 'content-type': 'application/json; charset=latin1' }, '{"a":1}', { a: 1 }],
+    ['a form that is too deep', form, `a${'[b]'.repeat(40)}=1`],
+    ['a large form', form, `a[b]=${'x'.repeat(largeLength)}`, { a: { b: 'x'.repeat(largeLength) } }],
+  ])('a signed body with %s is stored, and an unsigned one is refused', async (...[, headers, bytes, body]) => {
+    const passedBefore = shop().passedCount();
+
+    expect(await store(headers, bytes)).toEqual(
+      expect.objectContaining({ state: 'stored', bytes, ...(body && { body }) }),
+    );
+    expect(shop().passedCount()).toBe(passedBefore + 1);
+    expect(await shop().send('store', { ...headers, ...sign(Buffer.from('other')) }, bytes)).toBe('401');
+  });
+
+  it.each(['gzip', 'x-gzip'])('malformed JSON in %s is stored unpacked', async (encoding) => {
+    const stored = await store({ ...json, 'content-encoding': encoding }, '{"a":', gzipSync('{"a":'));
+
+    expect(stored).toMatchObject({ state: 'stored', bytes: '{"a":' });
+  });
+
+  it("the sender's own path stores malformed JSON", async () => {
+    expect(await shop().send('bank', { ...json, ...sign(Buffer.from('{')) }, '{')).toContain('stored');
+  });
+
+  it("the application's other routes, and a body above the limit, keep the parser's refusal", async () => {
+    const oversize = Buffer.alloc(oversizeLength);
+
+    expect(await shop().send('own', json, '{')).toBe('400');
+    expect(await shop().send('store', { ...json, 'content-encoding': 'UTF-8', ...sign(oversize) }, oversize)).toBe(
+      '415',
+    );
+  });
+
+  it('a middleware that answers instead can read the refused body', async () => {
+    expect(await shop().send('proxied', json, '{"a":')).toBe('5 bytes');
   });
 });
 
@@ -286,13 +347,16 @@ describe('a middleware in front of a route on Express', () => {
     expect(await send('partner', { ...json, ...sign(note) }, note)).toBe('413');
   });
 
-  it('finds request.rawBody and request.body for a large webhook, and gets no malformed one', async () => {
+  it('finds request.rawBody and request.body for a large webhook, and only the bytes of a malformed one', async () => {
     const { send } = await start('express', Hooks, undefined, (request, response) =>
-      response.send(`${request.body.note.length} in ${request.rawBody.length} bytes`),
+      response.send(`${request.body?.note.length} in ${request.rawBody.length} bytes`),
     );
 
     expect(await send('partner', json, note)).toBe('150000 in 150011 bytes');
-    expect([await send('partner', json, '{'), await send('partner', json, 'null')]).toEqual(['400', '400']);
+    expect([await send('partner', json, '{'), await send('partner', json, 'null')]).toEqual([
+      'undefined in 1 bytes',
+      'undefined in 4 bytes',
+    ]);
   });
 
   it("keeps the sender's limit behind a parser with a higher one", async () => {

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { Logger } from '@nestjs/common';
+import { Body, Controller, Logger, Module, Post } from '@nestjs/common';
 import { received } from 'nest-deliveries/webhooks';
 import { useApp } from '../../../support/fixture';
 import { handlerOf } from '../../../support/handlers/handlers';
@@ -10,11 +10,23 @@ const payloads: unknown[] = [];
 const keep = (payload: unknown) => void payloads.push(payload);
 const ownParser = jest.fn(String);
 
+@Controller('echo')
+class EchoController {
+  @Post()
+  echo(@Body() body: object): object {
+    return body;
+  }
+}
+
+@Module({ controllers: [EchoController] })
+class EchoModule {}
+
 const shop = fixture.share(async () => {
   const app = await serve(fixture.database.url, 'express', {
     receive: {
       shop: { path: 'hooks/shop', verify: ({ headers }) => ({ id: randomUUID(), kind: headers['x-kind'] }) },
     },
+    imports: [EchoModule],
     providers: [
       handlerOf(received('shop', 'paid'), { name: 'paid' }, keep),
       handlerOf(received<{ id: string }>('shop', 'changed'), { name: 'ordered', orderingKey: ({ id }) => id }, keep),
@@ -62,9 +74,9 @@ describe('the default parser', () => {
     [form, 'name=Zo%C3%AB+M&tag=a&tag=b%2B', { name: 'Zoë M', tag: ['a', 'b+'] }],
     [`${form}; charset=windows-1252`, 'name=Zo%EB&price=5%80', { name: 'Zoë', price: '5€' }],
     [form, '{"sentBy":"curl"}', { sentBy: 'curl' }],
-    ['application/json; charset=ISO-8859-1', Buffer.from('{"name":"Zoë"}', 'latin1'), { name: 'Zoë' }],
-    ['Application/JSON;Charset="utf-16le"', Buffer.from('\ufeff{"name":"Zoë"}', 'utf16le'), { name: 'Zoë' }],
-    ['application/json; charset=utf-16', Buffer.from('\ufeff{"name":"Zoë"}', 'utf16le').swap16(), { name: 'Zoë' }],
+    [`${form}; charset=Shift_JIS`, 'a%5Bname%5D=%83%5B%82%A0', { a: { name: 'ゼあ' } }],
+    ['application/json; charset=utf-16', '{"name":"Zoë"}', { name: 'Zoë' }],
+    ['application/json; charset=koi8-r', '{"name":"Zoë"}', { name: 'Zoë' }],
     ['application/json; charset=ISO-8859-1', '{"name":"Zoë"}', { name: 'Zoë' }],
     ['application/json; charset=us-ascii', '{"name":"Zoë"}', { name: 'Zoë' }],
     ['application/json; charset=none', '{"name":"Zoë"}', { name: 'Zoë' }],
@@ -76,6 +88,28 @@ describe('the default parser', () => {
     expect(payloads).toEqual([expected]);
   });
 
+  it.each([
+    ['nested names', 'type=subscribe&data[email]=ada%40example.com&data[merges][FNAME]=Ada'],
+    ['escaped brackets', 'data%5Bemail%5D=a&data%5btags%5d%5b%5d=x'],
+    ['a list of objects', 'items[0][sku]=a&items[1][sku]=b&items[1][count]=2'],
+    ['a long list', Array.from({ length: 300 }, (_, index) => `ids[${index}]=${index}`).join('&')],
+    ['ids as names', 'items[4711][count]=1&items[4712][count]=2'],
+    ['32 levels', `a${'[b]'.repeat(32)}=deep`],
+    ['the names of a prototype', 'constructor=a&valueOf=b&__proto__[admin]=1&c[__proto__][admin]=1'],
+    ['empty values', 'a=&b&&c[]='],
+  ])('gives a form with %s the shape of @Body()', async (_, body) => {
+    const { text } = await send(`${await shop().getUrl()}/echo`, body, { 'content-type': form });
+    await post(body, form);
+    await fixture.ended();
+    expect(payloads).toEqual([JSON.parse(text)]);
+  });
+
+  it('keeps each field of a form with 10,000', async () => {
+    await post(Array.from({ length: 10_000 }, (_, index) => `field${index}=x`).join('&'), form);
+    await fixture.ended();
+    expect(Object.keys(payloads[0] as object)).toHaveLength(10_000);
+  });
+
   it('takes the kind from the field type of a form', async () => {
     for (const kind of ['paid', 'refunded']) await post(`type=${kind}`, form, null);
     await fixture.ended();
@@ -85,8 +119,13 @@ describe('the default parser', () => {
   it.each<[string, string | Buffer]>([
     ['application/xml', '<name>CANARY</name>'],
     ['application/json', Buffer.from('{"name":"CANARY Zoë"}', 'latin1')],
+    ['application/json; charset=ISO-8859-1', Buffer.from('{"name":"CANARY Zoë"}', 'latin1')],
+    ['application/json; charset=utf-16le', Buffer.from('\ufeff{"name":"CANARY"}', 'utf16le')],
     [form, 'name=CANARY+Zo%EB'],
-  ])('fails what it can’t read as %s, and the log names the option parse', async (type, body) => {
+    [`${form}; charset=none`, 'name=CANARY'],
+    [form, `a${'[b]'.repeat(33)}=CANARY`],
+    [form, `${'a=1&'.repeat(10_000)}name=CANARY`],
+  ])('fails what it can’t read as %s (%#), and the log names the option parse', async (type, body) => {
     const log = jest.spyOn(Logger.prototype, 'error').mockImplementation(() => undefined);
     await post(body, type);
     expect(await fixture.ended()).toMatchObject([{ status: 'failed', error: 'invalid_body' }]);

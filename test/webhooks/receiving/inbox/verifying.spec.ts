@@ -1,4 +1,4 @@
-import { createHmac } from 'node:crypto';
+import { createHash, createHmac } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { Logger } from '@nestjs/common';
 import { WebhookVerifier, type WebhookVerifierOptions } from 'nest-deliveries/webhooks';
@@ -62,9 +62,35 @@ it.each([
   }
 });
 
-it.each([{ stripe: ['sk_test_1'] }, { stripe: ['whsec_a\n'] }, { github: [' a'] }, { github: ['a\t'] }])(
-  'a sender can’t have the secrets %j',
-  (options) => expect(() => new WebhookVerifier('a', options)).toThrow('must be a list of'),
+describe.each([
+  [['whsec_a,whsec_b']],
+  [['whsec_b, whsec_a']],
+  [[',whsec_a,,whsec_b,']],
+  [['whsec_a\nwhsec_b\n']],
+  [['whsec_c,whsec_b', '', 'whsec_a']],
+])('the Stripe secrets %j', (stripe) => {
+  const signedWith = (key: string) => {
+    const signature = createHmac('sha256', key).update(`${now}.{}`).digest('hex');
+    return verdict({ stripe }, { 'stripe-signature': `t=${now},v1=${signature}` });
+  };
+
+  it('each verify a request, and neither an empty secret nor the whole text does', async () => {
+    const id = createHash('sha256').update(body).digest('hex');
+    const verdicts = await Promise.all(['whsec_a', 'whsec_b', '', stripe[0]!].map(signedWith));
+    expect(verdicts).toEqual([id, id, 'signature', 'signature']);
+  });
+});
+
+it.each([
+  { stripe: ['sk_test_1'] },
+  { stripe: ['whsec_a,sk_test_1'] },
+  { stripe: ['whsec_a,whsec_'] },
+  { stripe: [','], github: ['a'] },
+  { stripe: ['whsec_a', undefined] },
+  { github: [' a'] },
+  { github: ['a\t'] },
+])('a sender can’t have the secrets %j', (options) =>
+  expect(() => new WebhookVerifier('a', options)).toThrow('must be a list of'),
 );
 
 it.each([

@@ -152,8 +152,8 @@ export async function openInboxMessage(
     const parsed = !selected.isUncertain && tryParseBody(selected.selection, { body, format });
     if (!parsed) {
       logger.error(
-        `${handler.place} can't read a message from "${row.source}". By default, the body must be JSON or a form, in UTF-8 or the ` +
-          `charset of its content type. For other bodies, set or correct the option parse of received(…), and retry the delivery ${delivery.id}.`,
+        `${handler.place} can't read a message from "${row.source}". By default, the body must be JSON in UTF-8, or a form ` +
+          `in its declared charset, with at most 10,000 fields and 32 levels. For other bodies, set or correct the option parse of received(…), and retry the delivery ${delivery.id}.`,
       );
       return failed('invalid_body');
     }

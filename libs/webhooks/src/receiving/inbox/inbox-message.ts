@@ -33,7 +33,7 @@ export interface InboxMessage {
 /** An inbox message that has been validated, with its kind resolved. */
 export interface CheckedMessage extends InboxMessage {
   readonly body: Buffer;
-  /** Undefined for JSON in UTF-8. */
+  /** Undefined unless the body is a form. */
   readonly format: BodyFormat | undefined;
   /** The kinds by which handlers can select it. */
   readonly kinds: readonly string[];

@@ -8,7 +8,7 @@ import { parseBody } from './parse-body';
 export interface ReceivedOptions<Payload> {
   /**
    * Turns the body into the handler's payload. If it throws, the delivery fails with `invalid_body`. Default: parses
-   * JSON or a form, in the charset of the content type.
+   * JSON in UTF-8, or a form in its declared charset.
    */
   readonly parse?: (body: Buffer) => Payload;
 }

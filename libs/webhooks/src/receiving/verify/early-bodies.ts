@@ -4,10 +4,11 @@
 // over without it, and middleware in front of that parser runs twice. Fastify can't start over, so bodies that it would
 // refuse are hidden from it. All three depend on internals of the routers; a route that isn't recognized falls back on
 // `rawBody`. Behind a middleware of `forRoutes` on Express, nothing is read early, because that middleware may answer
-// or time the upload. The module then copies what a parser reads.
+// or time the upload. The module then copies what a parser reads, and starts the request over with that
+// copy if the parser refuses it.
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { parse } from 'node:querystring';
 import { findBody } from './host-request';
+import { parseForm } from './parse-form';
 import { replayBody } from './replay-body';
 
 /** A route whose bodies are read before the application's parsers get them. */
@@ -82,14 +83,18 @@ const dropPrototypeKeys = (key: string, value: unknown): unknown =>
 /**
  * Parses a body for `@Body()` when the application's parser can't. It returns JSON or the fields of a form, and
  * undefined for anything else.
+ *
+ * @param toFields parses a form as the platform does
  */
-export function parseBodyFallback(request: IncomingMessage, body: Buffer): unknown {
-  if (/^application\/x-www-form-urlencoded/i.test(request.headers['content-type'] ?? '')) {
-    const { __proto__: _, ...fields } = parse(body.toString(), '&', '=', { maxKeys: 0 });
-    return fields;
-  }
-  if (!isJsonType(request)) return undefined;
+export function parseBodyFallback(
+  request: IncomingMessage,
+  body: Buffer,
+  toFields: (form: string) => object = parseForm,
+): unknown {
+  const isForm = /^application\/x-www-form-urlencoded/i.test(request.headers['content-type'] ?? '');
+  if (!isForm && !isJsonType(request)) return undefined;
   try {
+    if (isForm) return toFields(body.toString());
     return JSON.parse(body.toString() || '{}', mayPollutePrototype(body) ? dropPrototypeKeys : undefined);
   } catch {
     return undefined;

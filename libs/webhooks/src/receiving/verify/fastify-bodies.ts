@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { parse } from 'node:querystring';
 import { callbackify } from 'node:util';
 import { isJson } from '../../core/sign/values';
 import {
@@ -114,7 +115,7 @@ async function readBodyOrHideFromParsers(
   request.additionalHeaders = { ...additionalHeaders, ...emptyBodyHeaders };
   restoreCallbacks.set(request, () => {
     request.additionalHeaders = additionalHeaders;
-    request.body = controllerBody && parseBodyFallback(request.raw, controllerBody);
+    request.body = controllerBody && parseBodyFallback(request.raw, controllerBody, parseFlatForm);
   });
 }
 
@@ -146,4 +147,10 @@ function getFastifyInternal<Name extends keyof FastifyInternals>(
 ): FastifyInternals[Name] | undefined {
   const key = Object.getOwnPropertySymbols(server).find(({ description }) => description === name);
   return key && (Reflect.get(server, key) as FastifyInternals[Name]);
+}
+
+/** Parses a form as Nest does on Fastify, where `data[email]` stays one name. */
+function parseFlatForm(form: string): object {
+  const { __proto__: _, ...fields } = parse(form, '&', '=', { maxKeys: 0 });
+  return fields;
 }

@@ -1,8 +1,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
-import { startCopy } from './copied-bodies';
+import { findCopy, startCopy } from './copied-bodies';
 import { earlyBodies, type EarlyRoute, parseBodyFallback, readBodyEarly, routeMarkFromHandler } from './early-bodies';
+import { readBody } from './read-body';
 import { Refusal } from './refusal';
+import { replayBody } from './replay-body';
 
 /** The `next` callback of a middleware. */
 type Next = (error?: unknown) => void;
@@ -58,6 +60,11 @@ export class MiddlewareBodies {
    * upload, or set `rawBody`. So the body isn't read early, but copied if a parser reads it.
    */
   private readonly routesBehindMiddleware = new WeakMap<IncomingMessage, EarlyRoute>();
+  /**
+   * Those of these requests whose body a parser of JSON or forms has refused. The refusal of another parser stands,
+   * because a middleware can rely on its bytes or text for every content type.
+   */
+  private readonly refusedBehindMiddleware = new WeakSet<IncomingMessage>();
 
   /** @param refuse records the refusal of a controller's request, and returns the error for it */
   constructor(
@@ -95,7 +102,12 @@ export class MiddlewareBodies {
       apply: (parse, _, [request, response, next]: Parameters<Handler>) => {
         if (request.readableEnded && earlyBodies.has(request)) markAsRead(request);
         const route = this.routesBehindMiddleware.get(request);
-        if (route && !request.readableDidRead) return parseWithCopy(parse, route, request, response, next);
+        if (route && !request.readableDidRead) {
+          return parseWithCopy(parse, route, request, response, (error) => {
+            if (error && objectParserNamePattern.test(parse.name)) this.refusedBehindMiddleware.add(request);
+            next(error);
+          });
+        }
         return this.moduleRouteRequests.has(request) ? next() : parse(request, response, next);
       },
     });
@@ -126,8 +138,37 @@ export class MiddlewareBodies {
     const type = String(Object(error).type);
     const isParserError =
       tolerableParserErrors.test(type) || (type === 'entity.verify.failed' && this.moduleRouteRequests.has(request));
-    if (!isParserError || !this.awaitingParsers.delete(request)) return next(error);
+    if (!isParserError) return next(error);
+    if (this.refusedBehindMiddleware.delete(request)) {
+      // oxlint-disable-next-line promise/no-callback-in-promise
+      return void this.restartWithCopy(error, request, response, next).catch(next);
+    }
+    if (!this.awaitingParsers.delete(request)) return next(error);
     parseWithoutMiddleware(request);
+    this.restart(request, response, next);
+  }
+
+  /**
+   * Restarts a request behind a route's middleware with its bytes in `rawBody`. `body` gets only an object, like that
+   * of the parser.
+   */
+  private async restartWithCopy(error: unknown, ...[request, response, next]: Parameters<Handler>): Promise<void> {
+    const { limit } = this.routesBehindMiddleware.get(request)!;
+    // A parser refuses a charset or an encoding before it reads anything.
+    const body = (await findCopy(request)) ?? (await readBody(request, limit));
+    if (body instanceof Refusal) return next(error);
+    const fields = parseBodyFallback(request, body.bytes);
+    if (typeof fields === 'object' && fields !== null) {
+      // The JSON is well-formed, so the application's reviver has refused it.
+      if (Object(error).type === 'entity.parse.failed') return next(error);
+      request.body = fields;
+    }
+    markAsRead(request).rawBody = body.bytes;
+    replayBody(request, response, body.wire);
+    this.restart(request, response, next);
+  }
+
+  private restart(...[request, response, next]: Parameters<Handler>): void {
     finished(request.resume(), () => this.router.app(request, response, next));
   }
 }
@@ -135,7 +176,7 @@ export class MiddlewareBodies {
 /**
  * Runs a parser, and keeps a copy of what it reads. Well-formed JSON and forms within the sender's limit get past the
  * parser's limits. The next middleware relies on the type of `request.body`, so other bodies don't. The parser's other
- * errors stand, because the application may handle them itself.
+ * errors go to the application's error handlers first.
  */
 function parseWithCopy(parser: Handler, route: EarlyRoute, ...[request, response, next]: Parameters<Handler>): void {
   const endCopy = startCopy(request, route.limit);

@@ -19,16 +19,28 @@ import { type RoutedRequest, type VerifiedRequest, verifyCustom, type VerifyRequ
 import { Refusal } from './refusal';
 import { verifyGitHub, verifyStripe, withStandardNames } from './vendor-signatures';
 
-/**
- * Returns the option rule for a list of secrets that match a pattern. Its type allows `undefined`, so that
- * `process.env.X` compiles, but a missing variable fails the startup.
- */
-const secretListRule = (pattern: RegExp, rule: string): Rule<readonly (string | undefined)[], readonly string[]> =>
+/** A list of secrets. Its type allows `undefined`, so that `process.env.X` compiles, but that fails the startup. */
+type SecretsRule = Rule<readonly (string | undefined)[], readonly string[]>;
+
+const secretListRule = (isValid: (texts: readonly string[]) => boolean, rule: string): SecretsRule =>
   secretLike<readonly string[]>(
-    (values) => Array.isArray(values) && values.every((secret) => typeof secret === 'string' && pattern.test(secret)),
+    (values) => Array.isArray(values) && values.every((value) => typeof value === 'string') && isValid(values),
     rule,
     'Check that the environment variable is set, without spaces around its value',
   );
+
+/** Splits texts with several secrets of Stripe. It drops empty parts, because anyone could sign with one. */
+const splitStripeSecrets = (texts: readonly string[]): string[] =>
+  texts.flatMap((each) => each.match(/[^\s,]+/g) ?? []);
+
+function areStripeSecrets(texts: readonly string[]): boolean {
+  const secrets = splitStripeSecrets(texts);
+  // Only empty texts are more likely a missing variable than an empty list.
+  return secrets.length === 0 ? texts.length === 0 : secrets.every((secret) => /^whsec_./.test(secret));
+}
+
+/** GitHub's secrets are any text, so a comma may be part of one. */
+const areGitHubSecrets = (texts: readonly string[]): boolean => texts.every((secret) => /^\S(.*\S)?$/.test(secret));
 
 /** The option rules for one sender in the option `receive`. */
 export const verifierOptions = {
@@ -59,10 +71,10 @@ export const verifierOptions = {
       'Make each with new StandardSecret(…) or new StandardPublicKey(…)',
     ),
   ),
-  /** Signing secrets of Stripe endpoints: `whsec_…`. */
-  stripe: byDefault([], secretListRule(/^whsec_\S+$/, 'must be a list of signing secrets that begin with whsec_')),
+  /** Signing secrets of Stripe endpoints: `whsec_…`. One text may have several, separated by commas. */
+  stripe: byDefault([], secretListRule(areStripeSecrets, 'must be a list of signing secrets that begin with whsec_')),
   /** Secrets of GitHub webhooks. */
-  github: byDefault([], secretListRule(/^\S(.*\S)?$/, 'must be a list of secrets')),
+  github: byDefault([], secretListRule(areGitHubSecrets, 'must be a list of secrets')),
   /**
    * `'body'` treats equal bodies from GitHub as duplicates. That stops replays of a recorded request, but drops some
    * real events.
@@ -201,7 +213,7 @@ export class WebhookVerifier extends Redacted {
     this.methods = verify ? ['post', 'put', 'get'] : ['post'];
     this.#rullst = new Map(rullst.map((key) => [key.id, key]));
     this.#standard = [...standard];
-    this.#stripe = [...stripe];
+    this.#stripe = splitStripeSecrets(stripe);
     this.#github = [...github];
     this.#usesDelivery = read.githubIds === 'delivery';
     this.#custom = verify;
