@@ -28,6 +28,12 @@ const texts = {
   'es-MX': { endpoints: 'Puntos de conexión' },
   'sr-Latn': { endpoints: 'Krajnje tačke' },
   'en-GB': { endpoints: 'End points' },
+  // As translation tools export them.
+  it: { endpoints: '', messages: ' ', waitingCount: '' as never, sendTest: 'Prova' },
+  'pt-AO': { endpoints: '', messages: null as never },
+  sv: { endpoints: '', waitingCount: { one: '', other: '{{count}} väntar.' } },
+  da: { waitingCount: { one: '{{ count }} venter.', other: '{ count } venter.' } },
+  fi: { waitingCount: { one: '{count} odottaa.', other: '' } },
   yi: { endpoints: 'ענדפּונקטן' },
 };
 
@@ -79,6 +85,24 @@ it('counts in English in the texts that a translation lacks, and isolates them o
   expect(mixed).toContain('رسالة واحدة قيد الانتظار.');
   expect(mixed).toContain('\u2068Send missed messages\u2069');
   expect(mixed).not.toContain('\\u206');
+});
+
+it('shows the language, and then English, for an empty text', async () => {
+  const htmlIn = async (locale: string) => (await open(sender, { tenant: 't', locale }, 'endpoints')).html;
+  expect(await htmlIn('it')).toMatch(/>Endpoints<.*>Messages</s);
+  expect(await htmlIn('pt-AO')).toMatch(/Pontos finais<.*Mensagens</s);
+});
+
+it('fills in placeholders with double braces or spaces, and skips empty plural forms', async () => {
+  const { tenant, id, own, receiver, publish } = await sender.customer();
+  receiver.answer(() => 500);
+  await publish();
+  await until('it failed', async () => (await own.endpoint(id)).lastAttempt);
+  const textIn = async (locale: string) => (await open(sender, { tenant, locale }, `endpoints/${id}`)).text;
+  expect(await textIn('sv')).toContain(' 1 väntar.');
+  expect(await textIn('da')).toContain(' 1 venter.');
+  expect(await textIn('fi')).toContain('1 message is waiting.');
+  expect(await textIn('it')).toContain('1 message is waiting.');
 });
 
 it('keeps a complete translation of the last release, and shows the newer texts in English', async () => {

@@ -29,6 +29,10 @@ it.each([
   [{ theme: { text: '#767676', surface: '#eee' } }, 'text must have a contrast'],
   [{ texts: { de: { accepted: 'angenommen' } } }, 'needs an object'],
   [{ texts: { de: { accepted: { one: '{cuont}', other: '{count}' } } } }, 'unknown value {cuont}'],
+  [{ texts: { de: { accepted: { other: '{{cuont}}' } } } }, 'unknown value {cuont}'],
+  [{ texts: { de: { accepted: { other: '{{count}' } } } }, 'has a brace in accepted'],
+  [{ texts: { de: { accepted: { other: '{{count, number}}' } } } }, 'has a brace in accepted'],
+  [{ texts: { de: { accepted: { other: '{count, plural, one {# da} other {# da}}' } } } }, 'has a brace in accepted'],
 ])('refuses the options %j', (options, cause) => {
   expect(() => start(options)).toThrow(cause);
 });

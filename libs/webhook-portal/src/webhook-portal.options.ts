@@ -14,6 +14,7 @@ import {
 } from '../../options/src';
 import { WebhookConfigurationError } from '../../webhooks/src';
 import { type PortalTheme, type ResolvedTheme, themeOptions } from './look/theme';
+import { cleanTranslation, findStrayBrace } from './texts/clean-translation';
 import { canonicalTag, type Translations } from './texts/language';
 import { type PortalTranslation, findTranslationProblem } from './texts/phrases';
 
@@ -122,9 +123,16 @@ const textsRule: Rule<Translations, Translations> = {
     for (const [language, given] of Object.entries(languages)) {
       const refuse = (problem: string, advice: string): never => at.at(language).refuse(language, problem, advice);
       const tag = canonicalTag(language) ?? refuse('must be a language', 'Write a tag such as de, pt-BR or zh-TW');
-      const problem = findTranslationProblem(given);
+      const texts = cleanTranslation(given);
+      const problem = findTranslationProblem(texts);
       if (problem) refuse(problem, 'See the type PortalTranslation');
-      byTag[tag] = { ...byTag[tag], ...given };
+      const withBrace = findStrayBrace(texts);
+      if (withBrace)
+        refuse(
+          `has a brace in ${withBrace} that is no placeholder`,
+          'Write a value as {count}, and plural forms as { one, other }',
+        );
+      byTag[tag] = { ...byTag[tag], ...texts };
     }
     return byTag;
   },
