@@ -127,11 +127,10 @@ const textsRule: Rule<Translations, Translations> = {
       const problem = findTranslationProblem(texts);
       if (problem) refuse(problem, 'See the type PortalTranslation');
       const withBrace = findStrayBrace(texts);
-      if (withBrace)
-        refuse(
-          `has a brace in ${withBrace} that is no placeholder`,
-          'Write a value as {count}, and plural forms as { one, other }',
-        );
+      if (withBrace) {
+        const advice = 'Write a value as {count}, and plural forms as { one, other }';
+        refuse(`has a brace in ${withBrace} that is no placeholder`, advice);
+      }
       byTag[tag] = { ...byTag[tag], ...texts };
     }
     return byTag;

@@ -100,7 +100,7 @@ export interface Schemas {
 
   BeginBody: Bodies.BeginBody;
   ConditionsModel: Bodies.ConditionsBody;
-  NoArgumentsBody: Record<never, never>;
+  NoArgumentsBody: object;
   PauseBody: Bodies.PauseBody;
   ReplayBody: Bodies.ReplayBody;
   ResumeBody: Operations.PauseTarget;

@@ -140,7 +140,7 @@ export class MiddlewareBodies {
       tolerableParserErrors.test(type) || (type === 'entity.verify.failed' && this.moduleRouteRequests.has(request));
     if (!isParserError) return next(error);
     if (this.refusedBehindMiddleware.delete(request)) {
-      // oxlint-disable-next-line promise/no-callback-in-promise
+      // oxlint-disable-next-line promise/no-callback-in-promise, promise/no-promise-in-callback
       return void this.restartWithCopy(error, request, response, next).catch(next);
     }
     if (!this.awaitingParsers.delete(request)) return next(error);
