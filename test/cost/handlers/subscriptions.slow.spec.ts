@@ -5,12 +5,9 @@ import { migrationSteps } from '../../../migrations/deliveries/steps';
 import { OperationRunner } from '../../../libs/operations/src/changing/background/operation-runner';
 import { checkBacklogSql } from '../../../libs/queue/src/upkeep/incoming/backlog.sql';
 import { transactionSettingsSql } from '../../../libs/queue/src/database/connections/worker-settings';
-import {
-  applyPurgesSql,
-  backlogFrontSql,
-  keepNewestSql,
-  waitingHandlersSql,
-} from '../../../libs/queue/src/upkeep/incoming/prepare.sql';
+import { keepNewestSql } from '../../../libs/queue/src/upkeep/incoming/outdated.sql';
+import { backlogFrontSql, waitingHandlersSql } from '../../../libs/queue/src/upkeep/incoming/prepare.sql';
+import { applyPurgesSql } from '../../../libs/queue/src/upkeep/incoming/purges.sql';
 import { factsSql } from '../../../libs/queue/src/channels/applications/mismatches.sql';
 import { OwnDatabase } from '../../../libs/queue/src';
 import { handlerOf, orderPaid, orders } from '../../support/handlers/handlers';

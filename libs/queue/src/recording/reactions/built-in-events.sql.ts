@@ -1,4 +1,4 @@
-import { incomingOfSql } from '../../core/delivery/handler-rows';
+import { insertIncomingSql } from '../../core/delivery/incoming.sql';
 
 /** How many events one transaction erases. */
 export const eraseBatchSize = 1_000;
@@ -30,12 +30,16 @@ WITH given AS MATERIALIZED (
 ), event AS (
   INSERT INTO ${schema}.events (id, type, payload, delivery_ids, occurred_at)
   SELECT id, $1, payload, ARRAY (SELECT r.id FROM json_to_recordset(deliveries) AS r (id uuid)), now() FROM given
-)
-INSERT INTO ${schema}.deliveries (id, event_id, channel, destination, lane, payload, ordering_key, ordinal,
-                                  traceparent, due_at, waiting_since, created_at, ready_at)
-SELECT r.id, n.id, ${incomingOfSql('r.channel')}, r.destination, r.name, n.payload, r.name,
-       ${schema}.next_incoming_ordinal(), n.traceparent, now(), now(), now(), now()
-  FROM given n, json_to_recordset(n.deliveries) AS r (id uuid, channel text, name text, destination text)`;
+)${insertIncomingSql(schema, {
+  id: 'r.id',
+  eventId: 'n.id',
+  channel: 'r.channel',
+  handler: 'r.name',
+  destination: 'r.destination',
+  payload: 'n.payload',
+  traceparent: 'n.traceparent',
+})}
+    FROM given n, json_to_recordset(n.deliveries) AS r (id uuid, channel text, name text, destination text)`;
 
 /** Stores the names and the cause of each new event. `record_story` must see the events. $1 stories */
 export const recordStoriesSql = (schema: string): string => `

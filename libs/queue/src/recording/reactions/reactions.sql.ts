@@ -1,4 +1,5 @@
-import { eventDestination, incomingOfSql } from '../../core/delivery/handler-rows';
+import { eventDestination } from '../../core/delivery/handler-rows';
+import { insertIncomingSql } from '../../core/delivery/incoming.sql';
 import type { Receipt } from '../../core/delivery/outcome';
 import { queuedEmailHandler, queuedEmailType } from '../../core/built-in-channels/email-rows';
 import { byId } from '../../core/delivery/row';
@@ -62,11 +63,15 @@ WITH cause AS MATERIALIZED (
 ), event AS (
   INSERT INTO ${schema}.events (id, type, payload, delivery_ids, occurred_at)
   SELECT event_id, type, payload, ARRAY (SELECT r.id FROM json_to_recordset(reactions) AS r (id uuid)), now() FROM cause
-), incoming AS (
-  INSERT INTO ${schema}.deliveries (id, event_id, channel, destination, lane, payload, ordering_key, ordinal,
-                                    traceparent, due_at, waiting_since, created_at, ready_at)
-  SELECT r.id, f.event_id, ${incomingOfSql('r.channel')}, r.destination, r.name, f.payload, r.name,
-         ${schema}.next_incoming_ordinal(), f.traceparent, now(), now(), now(), now()
+), incoming AS (${insertIncomingSql(schema, {
+  id: 'r.id',
+  eventId: 'f.event_id',
+  channel: 'r.channel',
+  handler: 'r.name',
+  destination: 'r.destination',
+  payload: 'f.payload',
+  traceparent: 'f.traceparent',
+})}
     FROM cause f, json_to_recordset(f.reactions) AS r (id uuid, channel text, name text, destination text)
 )
 SELECT set_config('enable_sort', 'off', true)`;

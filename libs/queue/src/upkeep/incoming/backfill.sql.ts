@@ -1,5 +1,6 @@
 import { purgeMark } from '../clean-up/clean-up.sql';
 import { incomingOfSql } from '../../core/delivery/handler-rows';
+import { insertIncomingSql } from '../../core/delivery/incoming.sql';
 import { NamedSql } from '../../database/connections/named-sql';
 import { epochMicrosecondsSql } from './backlog.sql';
 
@@ -99,12 +100,16 @@ WITH scanned AS MATERIALIZED (
      AND (SELECT bool_or(w.destination = ANY (r.handlers) OR r.removed_at = ${purgeMark})
             FROM ${schema}.delivery_removals r WHERE r.event_id = e.id) IS NOT TRUE
   RETURNING w.*, e.occurred_at, coalesce(e.empty_payload, e.payload) AS payload
-), queued AS (
-  INSERT INTO ${schema}.deliveries
-         (id, event_id, channel, destination, lane, ordering_key, ordinal, payload, due_at, waiting_since, created_at,
-          ready_at)
-  SELECT delivery_id, id, ${incomingOfSql('$channel')}, destination, $handler::text, $handler::text,
-         ${epochMicrosecondsSql('occurred_at')}, payload, occurred_at, occurred_at, occurred_at, occurred_at
+), queued AS (${insertIncomingSql(schema, {
+    id: 'delivery_id',
+    eventId: 'id',
+    channel: '$channel',
+    handler: '$handler::text',
+    destination: 'destination',
+    payload: 'payload',
+    ordinal: epochMicrosecondsSql('occurred_at'),
+    committedAt: 'occurred_at',
+  })}
     FROM listed
 )
 SELECT coalesce((SELECT id FROM wanted ORDER BY id OFFSET ${maxQueuedEvents - 1}),

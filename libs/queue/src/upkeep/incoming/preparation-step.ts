@@ -10,19 +10,18 @@ import { checkAndNameDraft, newDelivery } from '../../recording/record/fan-out';
 import { classOf } from '../../core/thrown/describe-thrown';
 import { storyAloneSql, storyCall } from '../../recording/story/story.sql';
 import type { SqlRunner } from '../../database/connections/named-sql';
+import { takeDedupeKeysSql } from './dedupe-keys.sql';
+import { cancelOutdatedSql, keepNewestSql } from './outdated.sql';
 import {
-  applyPurgesSql,
-  cancelOutdatedSql,
   deleteDuplicatesSql,
   failInvalidDraftsSql,
   backlogFrontSql,
   type IncomingRow,
-  keepNewestSql,
   lockHandlerSql,
   moveToChannelSql,
   requeueRetriedSql,
-  takeDedupeKeysSql,
 } from './prepare.sql';
+import { applyPurgesSql } from './purges.sql';
 
 /**
  * How many incoming deliveries one transaction prepares. Their payloads are in memory together, and recorders may wait
@@ -68,9 +67,9 @@ export class PreparationStep {
       await run(requeueRetriedSql, { channel: handler.channel, handler: handler.name, limit: maxDeliveriesPerStep });
     }
     const rows = await this.lockBacklogFront();
-    const duplicates = rows.filter((row) => row.is_double);
+    const duplicates = rows.filter((row) => row.is_duplicate);
     if (duplicates.length > 0) await run(deleteDuplicatesSql(schema), [toIds(duplicates)]);
-    const { deliveries, failures } = this.draftDeliveries(rows.filter((row) => !row.is_double));
+    const { deliveries, failures } = this.draftDeliveries(rows.filter((row) => !row.is_duplicate));
     if (failures.length > 0) {
       await run(failInvalidDraftsSql(schema), [toIds(failures), failures.map(({ error }) => classOf(error))]);
     }

@@ -1,6 +1,7 @@
 import type { OffBy } from '../../channels/registry/known-handlers';
 import { isUncheckedCopy } from '../../database/connections/copies.sql';
-import { incomingOfSql, scheduleDestinationSql } from '../../core/delivery/handler-rows';
+import { scheduleDestinationSql } from '../../core/delivery/handler-rows';
+import { insertIncomingSql } from '../../core/delivery/incoming.sql';
 import { channelPaused, everyChannel, isPauseInForce, lanePaused } from '../../channels/pause/channel-pauses';
 import { NamedSql } from '../../database/connections/named-sql';
 
@@ -213,11 +214,15 @@ export const recordTicksSql = (schema: string): string => `numbered AS MATERIALI
 ), event AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, delivery_ids, occurred_at)
   SELECT event, '${tickType}', payload, actor, ARRAY[delivery], now() FROM numbered
-), delivery AS (
-  INSERT INTO ${schema}.deliveries (id, event_id, channel, destination, lane, tenant, ordering_key, ordinal,
-                                    payload, due_at, waiting_since, created_at)
-  SELECT delivery, event, ${incomingOfSql('channel')}, ${scheduleDestinationSql('name')}, name, name, name,
-         ordinal, payload, now(), now(), now()
+), delivery AS (${insertIncomingSql(schema, {
+  id: 'delivery',
+  eventId: 'event',
+  channel: 'channel',
+  handler: 'name',
+  destination: scheduleDestinationSql('name'),
+  payload: 'payload',
+  ordinal: 'ordinal',
+})}
     FROM numbered
 )`;
 

@@ -17,7 +17,7 @@ export interface Lookups {
  *
  * In the scans' SQL, `group_key` and `member_key` name them. `tenant` and `lane` always mean the stored columns.
  *
- * The functions take SQL expressions, and return conditions on a delivery `d` that bound an index on `(channel, tenant,
+ * The lookups take SQL expressions, and return conditions on a delivery `d` that bound an index on `(channel, tenant,
  * lane)`.
  */
 export interface ScanLayout extends Lookups {
@@ -29,6 +29,12 @@ export interface ScanLayout extends Lookups {
   readonly visitedTenant: string;
   /** SQL for the stored lane of the member that a scan visits. */
   readonly visitedLane: string;
+  /** Whether each group is a handler, whose members share its hold, its slow start and its limits. */
+  readonly groupsAreHandlers: boolean;
+  /** Returns the lane of a member that a scan has visited. */
+  laneOf(visit: { readonly group: string; readonly member: string }): string;
+  /** Applies limits that are set for lanes to the groups or to the members, whichever the lanes are. */
+  placeLaneLimits<Limit>(limits: readonly Limit[]): Record<'ofGroups' | 'ofMembers', readonly Limit[]>;
 }
 
 /** The scan layout of most channels: each tenant is a group, and its lanes are the members. */
@@ -37,6 +43,9 @@ export const tenantsFirst: ScanLayout = {
   member: 'lane',
   visitedTenant: 'visited.group_key',
   visitedLane: 'visited.member_key',
+  groupsAreHandlers: false,
+  laneOf: ({ member }) => member,
+  placeLaneLimits: (limits) => ({ ofGroups: [], ofMembers: limits }),
   fromGroup: (tenant) => `d.tenant >= ${tenant}`,
   afterGroup: (tenant) => `d.tenant > ${tenant}`,
   membersFrom: (tenant, side, lane) => `d.tenant = ${tenant} AND d.lane ${side} ${lane}`,
@@ -51,6 +60,9 @@ export const handlersFirst: ScanLayout = {
   member: 'tenant',
   visitedTenant: 'visited.member_key',
   visitedLane: 'visited.group_key',
+  groupsAreHandlers: true,
+  laneOf: ({ group }) => group,
+  placeLaneLimits: (limits) => ({ ofGroups: limits, ofMembers: [] }),
   fromGroup: (handler) => `d.tenant >= ${handler}`,
   afterGroup: (handler) => `d.tenant >= ${afterTenantsOf(handler)}`,
   membersFrom: (handler, side, tenant) => `d.tenant ${side} ${tenant} AND d.tenant < ${afterTenantsOf(handler)}`,

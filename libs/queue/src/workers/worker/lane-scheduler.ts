@@ -4,6 +4,7 @@ import type { Claimer, RecordedClaims, ScanResult } from '../claim/claimer';
 import { Floors } from '../claim/floors';
 import type { Limits, FastPathLimits } from '../claim/limits';
 import type { ScanCursor, ClaimOrigin, Visit } from '../claim/scan-cursor';
+import { handlersFirst, type ScanLayout, tenantsFirst } from '../claim/scan-layout.sql';
 import type { DueWork } from '../../core/delivery/due-work';
 import { type Claim, type ScanPath, scanPaths } from '../../core/delivery/row';
 import type { LaneHolds } from '../../channels/pause/lane-holds';
@@ -99,8 +100,8 @@ export class LaneScheduler {
   private readonly waiters: PermitWaiters;
   /** Starts a handler's backlog gradually after a long hold. */
   private readonly slowStart = new SlowStart(() => this.announceCapacity());
-  /** Whether the channel runs handlers. Each handler is then a group of the scans, and its tenants are the members. */
-  private readonly isHandlerChannel: boolean;
+  /** Says whether the groups of the channel's scans are tenants or handlers. */
+  private readonly layout: ScanLayout;
   /** The state of the scans for deliveries with only a lane, and of those for deliveries with an ordering key. */
   private readonly scans: Record<ScanPath, ScanState>;
   /** The position in the round at which each claim was taken, so that the cursor can go back if it is returned. */
@@ -137,9 +138,8 @@ export class LaneScheduler {
     const handlers = channel.instance[tuning]?.handlers;
     const prioritized = new Set(handlersWith(handlers, 'hasPriority'));
     this.scans = { lane: new ScanState(turns.lane, prioritized), ordered: new ScanState(turns.ordered, prioritized) };
-    this.isHandlerChannel = handlers !== undefined;
+    this.layout = handlers ? handlersFirst : tenantsFirst;
     this.waiters = new PermitWaiters(handlers, seats);
-    // Each handler is a group; see `ScanLayout`.
     const settings = [channel.workers * channel.concurrency, channel.lane.share, channel.caps] as const;
     this.shares =
       prioritized.size > 0 ? new PriorityShareAllocator(prioritized, ...settings) : new FairShareAllocator(...settings);
@@ -190,8 +190,8 @@ export class LaneScheduler {
    */
   private limitsForClaimById({ count, handlers }: DueWork): FastPathLimits | undefined {
     const priorityCapacities = this.scans.lane.levels.ceilingsWithoutScan(count);
-    const handlerCapacities = this.isHandlerChannel ? [...this.waiters.ceilings(), ...priorityCapacities] : [];
-    const quickLimits = this.shares.fastPathLimits(this.isHandlerChannel, handlerCapacities);
+    const { ofGroups } = this.layout.placeLaneLimits(this.waiters.ceilings());
+    const quickLimits = this.shares.fastPathLimits(this.layout.groupsAreHandlers, [...ofGroups, ...priorityCapacities]);
     const othersWait = scanPaths.some((path) => this.scans[path].hasMore);
     const fallback = othersWait ? undefined : quickLimits;
     if (!handlers) return fallback;
@@ -274,16 +274,15 @@ export class LaneScheduler {
     this.waiters.add(claims);
     this.slowStart.recordStarts(claims);
     // A lane that waits for its permit has no use for more slots, so the others needn't keep to their shares.
-    const competingVisits = visits.map((visit) => {
-      const lane = this.isHandlerChannel ? visit.group : visit.member;
-      return this.waiters.capacity(lane) > 0 ? visit : { ...visit, hasMore: false };
-    });
+    const competingVisits = visits.map((visit) =>
+      this.waiters.capacity(this.layout.laneOf(visit)) > 0 ? visit : { ...visit, hasMore: false },
+    );
     this.shares.recordStarts(claims, competingVisits);
   }
 
   /** Remembers which of the visited handlers are on hold, for {@link heldHandlers} and for their slow start. */
   private trackHeldHandlers(visits: readonly Pick<Visit, 'group' | 'isHeld'>[], isAnyHoldLong = false): void {
-    if (!this.isHandlerChannel) return;
+    if (!this.layout.groupsAreHandlers) return;
     for (const { group, isHeld } of visits) {
       if (isHeld) {
         this.heldHandlers.add(group);
@@ -328,7 +327,7 @@ export class LaneScheduler {
     const { cursor } = this.scanStateFor(claim);
     const { group, member } = memberKeyForClaim(claim);
     // The tenants of a handler share its hold. The lanes of a tenant don't, and go on meanwhile.
-    if (this.isHandlerChannel) cursor.returnToMember(origin, group, member);
+    if (this.layout.groupsAreHandlers) cursor.returnToMember(origin, group, member);
     if (claim.delivery.orderingKey !== null) cursor.returnToKey(origin, member, claim.delivery.orderingKey);
   }
 
@@ -461,7 +460,7 @@ export class LaneScheduler {
     for (const { unknown } of visits) if (unknown) this.channel.onUnknown?.(unknown);
     if (this.onSkipped) {
       const skippedVisits = visits.filter(({ isHeld, nextKey }) => isHeld || nextKey === null);
-      for (const { group, member } of skippedVisits) this.onSkipped(this.isHandlerChannel ? group : member);
+      for (const visit of skippedVisits) this.onSkipped(this.layout.laneOf(visit));
     }
 
     // The limits after this scan are computed at most once, and only if a step needs them.
@@ -505,7 +504,7 @@ export class LaneScheduler {
   /** Updates which handlers have deliveries waiting for capacity, and calls {@link onOverflow} if one has begun to. */
   private updateOverflows(path: ScanPath, visits: readonly Visit[], limits: () => Limits): void {
     const scans = this.scans[path];
-    if (this.isHandlerChannel) {
+    if (this.layout.groupsAreHandlers) {
       const hasNewOverflow = scans.overflows.update(visits, (visit) => hasCapacity(limits(), visit));
       if (hasNewOverflow) this.onOverflow?.(path);
     }
@@ -577,10 +576,8 @@ export class LaneScheduler {
     const heldLanes: CapacityCeilings = this.holds
       .lanesWithUncommittedHolds(this.channel.name)
       .map((lane) => [lane, 0]);
-    const capacities = [...this.waiters.ceilings(), ...heldLanes];
-    // A handler is a group, and the lane of any other channel is a member.
-    return this.isHandlerChannel
-      ? this.shares.limits([], [...capacities, ...slowStarts])
-      : this.shares.limits(capacities);
+    const laneCeilings = [...this.waiters.ceilings(), ...heldLanes, ...slowStarts];
+    const { ofMembers, ofGroups } = this.layout.placeLaneLimits(laneCeilings);
+    return this.shares.limits(ofMembers, ofGroups);
   }
 }
