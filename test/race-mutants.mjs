@@ -135,7 +135,7 @@ export const mutants = [
   },
   {
     rule: 'The row of a lane stays while deliveries are parked',
-    file: 'libs/queue/src/channels/pause/lane-holds.sql.ts',
+    file: 'libs/queue/src/channels/pause/parking.sql.ts',
     test: 'test/queue/races/parking.spec.ts',
     changes: [
       ['h.ctid = seen.position AND h.xmin = seen.version', 'h.lane = seen.lane'],
@@ -146,7 +146,7 @@ export const mutants = [
   },
   {
     rule: 'A lane on hold parks deliveries whose lease has expired',
-    file: 'libs/queue/src/channels/pause/lane-holds.sql.ts',
+    file: 'libs/queue/src/channels/pause/parking.sql.ts',
     test: 'test/queue/workers/lanes/held-lanes.slow.spec.ts',
     changes: [["AND ${unleased('d')}", 'AND d.claim_token IS NULL']],
   },
@@ -408,7 +408,7 @@ export const mutants = [
   },
   {
     rule: 'One delivery at a time probes a lane on hold',
-    file: 'libs/queue/src/channels/pause/lane-holds.sql.ts',
+    file: 'libs/queue/src/channels/pause/probes.sql.ts',
     test: 'test/queue/workers/lanes/lane-shares-and-retry-after-holds.slow.spec.ts',
     changes: [['h.ctid = chosen_probes.position', 'h.ctid = chosen_probes.position AND h.probes < 0']],
   },

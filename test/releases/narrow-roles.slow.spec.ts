@@ -70,7 +70,7 @@ it('a worker whose role may not record still subscribes its handlers', async () 
   expect(await fixture.ended()).toMatchObject([{ lane: 'crm', status: 'succeeded' }]);
 });
 
-it('a role that may execute no function manages endpoints, and notices that one fails', async () => {
+it('a role that gets no function through PUBLIC manages endpoints, and notices that one fails', async () => {
   const url = await upgradeWith(
     (role) =>
       `${documentedGrants(role)}; ${revokeByDefault}; REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA deliveries FROM PUBLIC`,

@@ -291,7 +291,8 @@ export {
   pausedAsCopy,
   pausedByOption,
 } from './channels/pause/channel-pauses';
-export { endHolds, inHeldHandler, laneHeld } from './channels/pause/lane-holds.sql';
+export { endHolds } from './channels/pause/lane-holds.sql';
+export { inHeldHandler, laneHeld } from './channels/pause/lane-row.sql';
 export { ProbedPause, type Trouble } from './channels/pause/probed-pause';
 export { maxRequestedPauseMs, minPauseMs } from './channels/rates/learned-rate';
 export { paceKeys, paceKeySql, type TenantAction, tenantActions } from './channels/rates/pace-keys';
@@ -302,6 +303,8 @@ export type { Groups } from './channels/rates/refused-groups';
 
 // Recording
 export type { BuiltInEvents } from './recording/reactions/built-in-events';
+export { eraseOwnedEvents } from './recording/reactions/owned-events';
+export { insertIncomingSql } from './core/delivery/incoming.sql';
 export { jsonText, maxPayloadBytes, optionalSubject } from './recording/record/check-draft';
 export type { RecordedDelivery, RecordedEvent } from './recording/record/plan';
 export { DeliveryRecorder, type DraftOf } from './recording/record/delivery-recorder';

@@ -70,7 +70,6 @@ export class WebhooksFactory {
       recoveries: new Recoveries(tables, operations),
       repeats: new IdempotentCalls(tables, turns),
       tables,
-      events: seam.builtInEvents,
       publisher,
       resender: new Resender(tables, operations, publisher, lanes, turns),
       failed: new FailedMessages(tables.schema, operations, store),

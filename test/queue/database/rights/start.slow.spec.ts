@@ -101,6 +101,15 @@ it('a start names all that its handlers lack, also of functions', async () => {
   await start([crm]);
 });
 
+it('a start that sends webhooks is refused if it could not ask who subscribes to their failures', async () => {
+  await database.query(`REVOKE EXECUTE ON FUNCTION deliveries.has_subscribers FROM PUBLIC, ${role()}`);
+  fixture.onCleanup(() => database.query('GRANT EXECUTE ON FUNCTION deliveries.has_subscribers TO PUBLIC'));
+  const imports = [WebhooksModule.forRoot({ keyring: newKeyring(), eventTypes: oneEventType })];
+  expect(await start([], { imports }).then(() => [], grantsIn)).toContainEqual(
+    expect.stringContaining('has_subscribers'),
+  );
+});
+
 it('a right that only an unused feature needs is no reason', async () => {
   const { recorder } = await start([crm, paced, emailHandlerOf('receipt')], {
     ...mail(),

@@ -120,7 +120,7 @@ export class ReplaySteps {
     await run(queueSql, {
       eventIds: events,
       deliveryIds: ids,
-      channel: incomingOf(channel),
+      channel,
       handler,
       destinations: JSON.stringify(destinations),
     });

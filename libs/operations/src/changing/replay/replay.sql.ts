@@ -1,4 +1,4 @@
-import { NamedSql } from '../../../../queue/src';
+import { insertIncomingSql, NamedSql } from '../../../../queue/src';
 import { isPayloadErased } from './event-range';
 import { maxDeliveriesPerStep } from '../../core/replay-step-size';
 
@@ -138,13 +138,16 @@ WITH given AS MATERIALIZED (
     FROM given
    WHERE e.id = ANY (ARRAY[given.event_id])
   RETURNING given.*, e.type, coalesce(e.empty_payload, e.payload) AS payload
-)
-INSERT INTO ${schema}.deliveries
-       (id, event_id, channel, destination, lane, tenant, ordering_key, ordinal, payload, due_at, waiting_since,
-        created_at)
-SELECT id, event_id, $channel, $destinations::jsonb->>type, $handler::text, $handler::text, $handler::text,
-       ordinal, payload, now(), now(), now()
-  FROM listed`,
+)${insertIncomingSql(schema, {
+    id: 'id',
+    eventId: 'event_id',
+    channel: '$channel::text',
+    handler: '$handler::text',
+    destination: '$destinations::jsonb->>type',
+    payload: 'payload',
+    ordinal: 'ordinal',
+  })}
+    FROM listed`,
 );
 
 /**

@@ -10,7 +10,7 @@ import {
 } from '../../core/delivery/handler-rows';
 import { headSql, inEachIndex, pendingIndexes } from '../../core/delivery/states.sql';
 import { isPaused } from '../pause/channel-pauses';
-import { laneHeld } from '../pause/lane-holds.sql';
+import { laneHeld } from '../pause/lane-row.sql';
 import { NamedSql } from '../../database/connections/named-sql';
 import type { EnvironmentName } from '../../database/environment';
 

@@ -25,6 +25,8 @@ const queueRights: RequiredRights = {
 const endpointRights: RequiredRights = {
   purpose: partNames.webhooks,
   tables: rightsOn('webhook_endpoints', 'webhook_messages', 'webhook_attempts', 'webhook_paces'),
+  // A failure is recorded as an event if a handler subscribes to it.
+  functions: ['has_subscribers', 'stored_handlers'],
 };
 
 /** The rights with which workers record ticks and reactions. */

@@ -12,7 +12,7 @@ export const wholeEvent = NIL;
 type TextParameter = string | null;
 
 /** A row of `delivery_subjects`: one name by which operators can find an event or a delivery. */
-interface NameRow {
+export interface NameRow {
   readonly event_id: string;
   readonly delivery_id: string;
   readonly kind: NameKind;

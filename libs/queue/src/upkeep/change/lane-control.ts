@@ -3,6 +3,7 @@ import { byId, stillPending, unleased } from '../../core/delivery/row';
 import { inSubjectKeys, isAgeless, pendingInLane } from '../../channels/order/subject-keys';
 import type { Lane } from '../../channels/pause/lane-holds';
 import { endHoldSql } from '../../channels/pause/lane-holds.sql';
+import { uncountProbesSql } from '../../channels/pause/probes.sql';
 import type { WakeUps } from '../../database/wake-up/wake-ups';
 import { NamedSql, type SqlValues } from '../../database/connections/named-sql';
 import { cancelLocked, lockByIds } from './change.sql';
@@ -97,8 +98,8 @@ UPDATE ${schema}.deliveries d
 
 /** Makes the next probe of a held lane due, as if the last one had not been made. $1 channel · $2 lane */
 const repeatProbeSql = (schema: string): string => `
-UPDATE ${schema}.delivery_lanes
-   SET turn_at = clock_timestamp(), look_at = clock_timestamp(), probes = greatest(-1, probes - 1)
+UPDATE ${schema}.delivery_lanes l
+   SET turn_at = clock_timestamp(), look_at = clock_timestamp(), ${uncountProbesSql('1')}
  WHERE channel = $1 AND lane = $2 AND held_until > clock_timestamp() AND reason <> 'postponed'`;
 
 /**

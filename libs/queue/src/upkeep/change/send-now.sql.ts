@@ -1,3 +1,4 @@
+import { uncountProbesSql } from '../../channels/pause/probes.sql';
 import { byId, laneConditions } from '../../core/delivery/row';
 
 /*
@@ -25,7 +26,7 @@ const { unparked, parked } = laneConditions('o');
 export const hurrySql = (schema: string, chosen: string): string => `probe AS (
   UPDATE ${schema}.delivery_lanes l
      SET turn_at = clock_timestamp(), look_at = clock_timestamp(), parkings = (l.parkings + 1) % 1000000,
-         probes = greatest(-1, l.probes - (l.turn_at > now())::integer)
+         ${uncountProbesSql('(l.turn_at > now())::integer')}
     FROM ${chosen} c WHERE l.channel = c.channel AND l.lane = c.lane AND l.held_until > now()
   RETURNING l.held_until, l.reason
 ), hurried AS (

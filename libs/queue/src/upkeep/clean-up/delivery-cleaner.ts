@@ -12,7 +12,7 @@ import { WorkerDatabase, type WorkerStatement } from '../../database/connections
 import { handlerChannels, incomingOf } from '../../core/delivery/handler-rows';
 import type { Retention } from '../../core/options/retention';
 import { Loop } from '../../core/process/loop';
-import { restoreLanesSql } from '../../channels/pause/lane-holds.sql';
+import { restoreLanesSql } from '../../channels/pause/parking.sql';
 import { Queue } from '../../database/queue';
 import type { SqlRunner } from '../../database/connections/named-sql';
 import {

@@ -9,7 +9,7 @@ import {
 } from '../../core/delivery/row';
 import { interruptedAttemptStart } from '../../core/delivery/claim-token';
 import { channelPaused, everyChannel, isPauseInForce } from '../../channels/pause/channel-pauses';
-import { anyLaneDue } from '../../channels/pause/lane-holds.sql';
+import { anyLaneDue } from '../../channels/pause/lane-row.sql';
 import { NamedSql } from '../../database/connections/named-sql';
 import { toTimestamp } from './floor-ranges.sql';
 import { anyBecameDue, readyInKey, readyInLane } from './ready.sql';

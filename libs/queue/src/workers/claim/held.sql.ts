@@ -1,13 +1,9 @@
 import { afterTenantsOf, inTenantsOfHandler } from '../../core/delivery/handler-rows';
 import { byId, claimable, claimedColumns, stillPending } from '../../core/delivery/row';
 import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
-import {
-  firstParkedSql,
-  isFarFromOver,
-  isLongHold,
-  lockDueLanesSql,
-  chooseProbesSql,
-} from '../../channels/pause/lane-holds.sql';
+import { isFarFromOver, isLongHold } from '../../channels/pause/lane-row.sql';
+import { firstParkedSql, lockDueLanesSql } from '../../channels/pause/parking.sql';
+import { chooseProbesSql } from '../../channels/pause/probes.sql';
 import { recordCrashesSql, dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
 import { knowsLane, mayTake } from './known-work.sql';
 import { lateTimes } from './last-chance.sql';

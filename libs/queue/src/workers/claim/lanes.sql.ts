@@ -1,5 +1,6 @@
 import { claimable, claimedColumns, laneConditions, unleased } from '../../core/delivery/row';
-import { anyLaneDue, firstParkedSql, holdOfLaneSql, isFarFromOver } from '../../channels/pause/lane-holds.sql';
+import { anyLaneDue, holdOfLaneSql, isFarFromOver } from '../../channels/pause/lane-row.sql';
+import { firstParkedSql } from '../../channels/pause/parking.sql';
 import { recordCrashesSql, dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
 import { visitedLaneFloor, toMicroseconds } from './floor-ranges.sql';
 import { canRun, knowsLane, mayTake } from './known-work.sql';

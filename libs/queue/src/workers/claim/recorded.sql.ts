@@ -1,7 +1,7 @@
 import { type ClaimPath, claimedColumns, stillPending, unfinished } from '../../core/delivery/row';
 import { startAge } from '../../channels/order/subject-keys';
 import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
-import { holdOfLaneSql } from '../../channels/pause/lane-holds.sql';
+import { holdOfLaneSql } from '../../channels/pause/lane-row.sql';
 import { dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
 import { isNotOvertaken } from './heads.sql';
 import { canRun } from './known-work.sql';

@@ -1,5 +1,5 @@
 import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
-import { holdOfLaneSql, isLongHold } from '../../channels/pause/lane-holds.sql';
+import { holdOfLaneSql, isLongHold } from '../../channels/pause/lane-row.sql';
 import { type FloorColumn, lookupsInRanges, toMicroseconds, rangesSql, toTimestamp } from './floor-ranges.sql';
 import { knowsLane } from './known-work.sql';
 import { anyBecameDue } from './ready.sql';

@@ -1,7 +1,7 @@
 import type { Tuning } from '../../channels/registry/tuning';
 import type { ClaimPath } from '../../core/delivery/row';
 import { numberParameters } from '../../database/connections/named-sql';
-import { parkSql, unparkSql } from '../../channels/pause/lane-holds.sql';
+import { parkSql, unparkSql } from '../../channels/pause/parking.sql';
 import { claimBatchSql, deferRetriesSql } from './batch.sql';
 import { claimSql } from './claim.sql';
 import { claimHeadsSql } from './heads.sql';

@@ -4,7 +4,7 @@ import { byId, claimedColumns, nullClaimColumns, stillPending, unfinished } from
 import { NamedSql } from '../../database/connections/named-sql';
 import { startAge } from '../../channels/order/subject-keys';
 import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
-import { laneHeld } from '../../channels/pause/lane-holds.sql';
+import { laneHeld } from '../../channels/pause/lane-row.sql';
 
 /** The SQL condition that the attempt of delivery `d` is an extra one, which a person has asked for. */
 const isExtraAttemptSql = 'd.planned_at IS NOT NULL';

@@ -28,17 +28,14 @@ import { type Health, isRepair, nextHealth, type RequestResult } from './health'
 import { changeHealthSql, changeHealthValues, type HealthRow, healthSql } from './health.sql';
 import { optionsToken, recorderToken } from '../../core/tokens';
 
-const hasSubscribersSql = (schema: string): string =>
-  `(SELECT ${schema}.has_subscribers('${webhookMessageFailed.type}'))`;
-
 /**
  * Reads the stored health of endpoints, with the database's time. It runs after each failed request, so it also tells
  * this process of a new subscription to failures before one is stored. $1 ids
  */
-export const readHealthSql = (schema: string, asksForSubscribers: boolean): string => `
+export const readHealthSql = (schema: string): string => `
 SELECT e.id, ${healthSql} AS health, to_jsonb(e.event_types) AS event_types,
        date_part('epoch', clock_timestamp()) * 1000 AS now,
-       ${asksForSubscribers ? hasSubscribersSql(schema) : 'false'} AS has_subscribers
+       (SELECT ${schema}.has_subscribers('${webhookMessageFailed.type}')) AS has_subscribers
   FROM unnest($1::uuid[]) AS wanted (id) CROSS JOIN LATERAL (${endpointByIdSql(schema, 'wanted.id')}) e`;
 
 /** An endpoint's health as it is stored now. */
@@ -242,11 +239,9 @@ export class EndpointHealth {
 
   private async readHealthBatch(ids: readonly string[]): Promise<(StoredHealth | undefined)[]> {
     const { seam } = this;
-    const mayAsk = await seam.builtInEvents.mayReadSubscriptions((text) =>
-      seam.queryForSend('webhooks_rights', text, []),
-    );
-    const name = mayAsk ? 'webhooks_health' : 'webhooks_health_only';
-    const rows = await seam.queryForSend<StoredHealth>(name, readHealthSql(seam.schema, mayAsk), [[...new Set(ids)]]);
+    const rows = await seam.queryForSend<StoredHealth>('webhooks_health', readHealthSql(seam.schema), [
+      [...new Set(ids)],
+    ]);
     if (rows[0]?.has_subscribers) await seam.builtInEvents.learnSubscribers(webhookMessageFailed.type);
     const byId = new Map(rows.map((row) => [row.id, row]));
     return ids.map((id) => byId.get(id));

@@ -1,6 +1,6 @@
 import { NIL } from 'uuid';
 import {
-  type BuiltInEvents,
+  eraseOwnedEvents,
   NamedSql,
   paceKeys,
   type SqlRunner,
@@ -106,11 +106,7 @@ UPDATE ${schema}.events e SET payload = e.payload - 'tenant'
  * continues where the last one ended, since deleted rows stay in an index until VACUUM. Attempts that end during the
  * call are left to clean-up.
  */
-export async function forgetTenant(
-  { database, schema }: TenantTables,
-  events: BuiltInEvents,
-  tenant: string,
-): Promise<void> {
+export async function forgetTenant({ database, schema }: TenantTables, tenant: string): Promise<void> {
   const transaction = <T>(work: (run: SqlRunner) => Promise<T>): Promise<T> =>
     database.transaction(async (run) => {
       await run(forceIndexScansSql);
@@ -156,6 +152,6 @@ export async function forgetTenant(
   await rows(deleteLaneHistorySql(schema), [endpoints]);
   const tenantKeys = tenantActions.map((action) => paceKeys.tenantAction(action, tenant));
   await rows(deleteRateLimitsSql(schema), [[...endpoints.map(paceKeys.lane), ...tenantKeys]]);
-  await events.erase(tenant, transaction);
+  await eraseOwnedEvents(schema, tenant, transaction);
   await rows(anonymizeEventsSql(schema), [tenant]);
 }

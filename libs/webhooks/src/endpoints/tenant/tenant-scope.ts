@@ -1,5 +1,4 @@
 // Each tenant does one thing at a time, so that its flood of requests doesn't delay other customers.
-import type { BuiltInEvents } from '../../../../queue/src';
 import type { KeyedMutex } from '../../../../utils/src';
 import type { CatalogEntry } from '../catalog/read-catalog';
 import type { EndpointRules } from '../endpoint/check-endpoint';
@@ -26,7 +25,6 @@ import type { IdempotentCalls } from './repeats';
 export interface TenantParts {
   readonly store: EndpointStore;
   readonly tables: TenantTables;
-  readonly events: BuiltInEvents;
   readonly summaries: EndpointSummaries;
   readonly log: MessageLog;
   readonly attempts: AttemptList;

@@ -76,7 +76,7 @@ export class Webhooks<C extends Catalog> {
 
   /** Deletes a tenant's endpoints, messages and attempts, and the events about them. Stop publishing for it first. */
   forget(tenant: string | number | bigint): Promise<void> {
-    return forgetTenant(this.tables, this.parts.events, checkTenant(tenant));
+    return forgetTenant(this.tables, checkTenant(tenant));
   }
 
   /** The catalogue as the `webhooks` of an OpenAPI 3.1 document. */
