@@ -10,6 +10,7 @@ import { LinksModule } from './links/links.module';
 import { PublicPages } from './links/public-pages';
 import { MailModule } from './mail/mail.module';
 import { messageKinds } from './mail/message-kinds';
+import { orderEmailChannel } from './mail/order-email.channel';
 import { NotificationsModule } from './notifications/notifications.module';
 import { Issuer } from './oidc/issuer';
 import { OidcModule } from './oidc/oidc.module';
@@ -45,7 +46,7 @@ export function accountServiceModules({
       ...email,
       ...(shop && { encryptionKeys: emailKeys(secrets) }),
       kinds: messageKinds,
-      channels: ['email', 'announcement'],
+      channels: ['email', 'announcement', orderEmailChannel],
     }),
     SessionsModule.forRoot({ testLogin }),
     NotificationsModule,

@@ -7,6 +7,7 @@ import { DeliveriesCommandModule, runCommands } from 'nest-deliveries/commands';
 import { EndpointChannel } from 'nest-deliveries/webhooks';
 import { AnnouncementChannel } from './announcements/announcement.channel';
 import { AccountEmailChannel } from './mail/account-email.channel';
+import { OrderEmailChannel } from './mail/order-email.channel';
 import { Loyalty } from './orders/loyalty';
 import { PartnerNotificationChannel } from './partners/partner-notification.channel';
 import { Invoices } from './shop/invoices';
@@ -49,6 +50,7 @@ const channelStub = (channel: Type): Provider => ({
       AnnouncementChannel,
       BackchannelLogoutChannel,
       EndpointChannel,
+      OrderEmailChannel,
       PartnerNotificationChannel,
     ].map(channelStub),
   ],

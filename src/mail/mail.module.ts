@@ -1,6 +1,7 @@
 import { Module } from '@nestjs/common';
 import { AccountEmailChannel } from './account-email.channel';
+import { OrderEmailChannel } from './order-email.channel';
 
-/** The email channel for account holders. Requires `EmailModule`. */
-@Module({ providers: [AccountEmailChannel] })
+/** The email channels for account holders. Requires `EmailModule`. */
+@Module({ providers: [AccountEmailChannel, OrderEmailChannel] })
 export class MailModule {}

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { WebhookKeyring } from 'nest-deliveries/webhooks';
 import { NIL, v7 as uuidv7 } from 'uuid';
+import { orderEmailChannel } from '../mail/order-email.channel';
 import { type OrderEventType, orderSubject } from '../webhooks/event-types';
 import { randomItem, pickRandom, type Customer, refundedShare } from './customers';
 import { randomStore, type Reply, type Store, type StoreEndpoint, tenantOf, unavailable } from './stores';
@@ -115,7 +116,7 @@ export class SimulatedHistory {
       [
         {
           id: uuidv7({ msecs: at }),
-          channel: 'email',
+          channel: orderEmailChannel,
           destination: `account ${accountId}, address ${addressId}`,
           recipient: { accountId },
           lane: '',
