@@ -9,7 +9,7 @@ import { HtmlPage, page, resultPage } from '../pages/page';
 
 const unsubscribedPage = resultPage(
   'You are unsubscribed',
-  'Announcements still appear in your inbox. You can subscribe again in your account.',
+  'Announcements still appear in your inbox, and essential ones still come by email. You can subscribe again in your account.',
 );
 
 /**
@@ -37,7 +37,7 @@ export class UnsubscribeController {
     if (!(await this.inbox.wantsAnnouncementsByEmail(accountId))) return unsubscribedPage;
     return page(
       'Announcements by email',
-      html`<p>Announcements will still appear in your inbox.</p>
+      html`<p>Announcements will still appear in your inbox, and essential ones will still come by email.</p>
         <form method="post"><button class="key" name="List-Unsubscribe" value="One-Click">Unsubscribe</button></form>`,
     );
   }

@@ -28,7 +28,7 @@ export class PublicPagesController {
       html`<p>Both choices end all your sessions, and send a notice to each of your verified addresses.</p>
         <form class="narrow stack" method="post" action="/recover">
           ${tokenField}
-          <label class="field">Name of the new passkey <input name="passkey" value="Phone" maxlength="80" required /></label>
+          <label class="field">Name of the new passkey <input name="passkey" value="Phone" maxlength="80" pattern=".*\\S.*" required /></label>
           <div class="buttons">
             <button class="key">Add the passkey</button>
             <button class="danger" form="secure">Remove all passkeys</button>

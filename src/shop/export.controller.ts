@@ -13,12 +13,12 @@ import {
 } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
 import { DeliveryNotFoundError, DeliveryStateError } from 'nest-deliveries';
-import { ErrorPageFilter } from '../pages/error-page.filter';
 import { HtmlPage } from '../pages/page';
 import { ExportFiles } from './export-files';
 import { exportPage, exportPath, exportScript, exportsPage, exportUpdate } from './export-page';
 import { type ExportJob, OrderExport } from './order-export';
 import { type FormFields, requiredOnce, SentForms } from './sent-forms';
+import { ShopErrorFilter } from './shop-error.filter';
 import { ThisMachineGuard } from './this-machine.guard';
 
 /** How long a status request waits for the end of the export before it returns the progress. */
@@ -27,7 +27,7 @@ const longPollMs = 400;
 /** Starts an export, and shows its progress. The shop has no users, so it checks no owner. */
 @ApiExcludeController()
 @UseGuards(ThisMachineGuard)
-@UseFilters(ErrorPageFilter)
+@UseFilters(new ShopErrorFilter({ href: '/shop/exports', label: 'Go to the exports' }))
 @Controller('shop/exports')
 export class ExportController {
   constructor(

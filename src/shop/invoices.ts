@@ -1,5 +1,5 @@
-import { Injectable, Logger } from '@nestjs/common';
-import { DeliveryHandler, type PayloadOf } from 'nest-deliveries';
+import { Injectable } from '@nestjs/common';
+import { DeliveryHandler, DeliveryOperations, type Handling, type PayloadOf } from 'nest-deliveries';
 import { orderPlaced } from '../orders/order-placed';
 import { items } from './customers';
 
@@ -11,14 +11,20 @@ const taxes: Readonly<Record<string, { readonly percent: number }>> = {
   ...Object.fromEntries(items.map((item) => [item, { percent: 20 }])),
 };
 
+/** An invoice is the output of its delivery, where the order's page reads it. */
+export interface Invoice {
+  readonly item: string;
+  readonly taxPercent: number;
+}
+
 /** The handler with the bug that visitors are asked to find. */
 @Injectable()
 export class Invoices {
-  private readonly log = new Logger(Invoices.name);
+  constructor(private readonly operations: DeliveryOperations) {}
 
   @DeliveryHandler(orderPlaced, { name: 'invoice', retry: ['1s', '2s'] })
-  writeInvoice({ number, item }: PayloadOf<typeof orderPlaced>): void {
+  async writeInvoice({ item }: PayloadOf<typeof orderPlaced>, { delivery }: Handling): Promise<void> {
     const { percent } = taxes[item]!;
-    this.log.debug(`Invoice ${number}: ${item}, including ${percent} % tax.`);
+    await this.operations.setOutput(delivery, { item, taxPercent: percent } satisfies Invoice);
   }
 }

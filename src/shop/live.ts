@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { catchError, defer, EMPTY, Observable, repeat, share, timer } from 'rxjs';
 import { DataSource } from 'typeorm';
 import { DeliveryOperations, type Situation } from 'nest-deliveries';
+import { orderEmailChannel } from '../mail/order-email.channel';
 import { ShopSettings } from './settings';
 import { Shop, type RecentOrder } from './shop.service';
 import { StoreServers } from './store-servers';
@@ -33,6 +34,8 @@ export interface ShopState {
   readonly unplaced: number;
   /** The number of the oldest order whose invoice has failed. */
   readonly complaint: number | undefined;
+  /** The URL of the shop's database, whose port can change with a restart. */
+  readonly databaseUrl: string;
 }
 
 /** Provides the state that the shop's page shows. It is read only while a page is open, once for all open pages. */
@@ -91,7 +94,16 @@ export class LiveShopState {
       isDown: this.servers.isDown(name.toLowerCase()),
     }));
     const { rush, batchSize } = this.settings.load;
-    return { situation, orders, receivers, rush, unplaced: batches * batchSize, complaint: complaint ?? undefined };
+    const databaseUrl = (this.dataSource.options as { url: string }).url;
+    return {
+      situation,
+      orders,
+      receivers,
+      rush,
+      unplaced: batches * batchSize,
+      complaint: complaint ?? undefined,
+      databaseUrl,
+    };
   }
 }
 
@@ -110,7 +122,7 @@ const sumFor = (name: Receiver['name'], rows: readonly DeliveryCountRow[]): numb
 
 const countSql = (condition: string): string => `
 SELECT channel, tenant, count(*)::integer AS count FROM deliveries.deliveries
- WHERE channel IN ('webhooks', 'email', 'announcement') AND ${condition} GROUP BY channel, tenant`;
+ WHERE channel IN ('webhooks', 'email', 'announcement', '${orderEmailChannel}') AND ${condition} GROUP BY channel, tenant`;
 
 const waitingSql = countSql(`status = 'pending'`);
 const arrivedSql = countSql(`status = 'succeeded' AND settled_at >= $1`);

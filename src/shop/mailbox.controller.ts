@@ -1,11 +1,11 @@
 import { Controller, Get, NotFoundException, Param, Query, Res, UseFilters, UseGuards } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
 import type { ServerResponse } from 'node:http';
-import { ErrorPageFilter } from '../pages/error-page.filter';
 import { HtmlPage } from '../pages/page';
 import { formNumber, formText } from './form-values';
 import { mailPage } from './mail-page';
 import { Mailbox } from './mailbox';
+import { ShopErrorFilter } from './shop-error.filter';
 import { ThisMachineGuard } from './this-machine.guard';
 
 const emailPolicy =
@@ -14,7 +14,7 @@ const emailPolicy =
 /** Shows the emails that customers received. */
 @ApiExcludeController()
 @UseGuards(ThisMachineGuard)
-@UseFilters(ErrorPageFilter)
+@UseFilters(new ShopErrorFilter({ href: '/shop/mail', label: 'Go to the mailbox' }))
 @Controller('shop/mail')
 export class MailboxController {
   constructor(private readonly mailbox: Mailbox) {}

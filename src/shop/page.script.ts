@@ -1,14 +1,13 @@
 /** The script of the shop's page. It puts in the parts that the server renders, and moves a dot for each message. */
 export const script = `
 const moves = !matchMedia('(prefers-reduced-motion: reduce)').matches;
-const shown = new Map();
 let before = new Map();
 
 const updates = new EventSource('/shop/live');
-updates.onerror = () => replace('situation', '<b>The shop has stopped</b><p>Start it again: everything that waits is sent then.</p>');
+updates.onerror = () => showLive('situation', '<b>The shop has stopped</b><p>Start it again: nothing that waits is lost.</p>');
 updates.onmessage = ({ data }) => {
   const { parts, receivers } = JSON.parse(data);
-  for (const [id, html] of Object.entries(parts)) if (shown.get(id) !== html) replace(id, html);
+  for (const [id, html] of Object.entries(parts)) showLive(id, html);
   for (const { name, arrived, failed } of receivers) {
     const last = before.get(name);
     if (last && moves) {
@@ -18,14 +17,6 @@ updates.onmessage = ({ data }) => {
     before.set(name, { arrived, failed });
   }
 };
-
-function replace(id, html) {
-  const element = document.getElementById(id);
-  const focused = [...element.children].indexOf(document.activeElement);
-  element.innerHTML = html;
-  element.children[focused]?.focus();
-  shown.set(id, html);
-}
 
 function launch(name, count, outcome) {
   const track = document.getElementById('track-' + name);

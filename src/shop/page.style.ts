@@ -35,6 +35,11 @@ li > :first-child { overflow: hidden; text-overflow: ellipsis; white-space: nowr
 .receiver { display: grid; grid-template-columns: 1fr auto; line-height: 1.35 }
 .receiver small { grid-column: span 2 }
 small .bad, .waiting .bad { color: var(--bad) }
+.effects { max-width: 40rem; margin: 1.5rem 0 }
+.effects li { display: block; padding: .75rem 0 }
+.effects header { display: flex; align-items: baseline; justify-content: space-between; gap: .75rem; white-space: normal }
+.effects h2 { margin: 0; font-size: 1rem; font-weight: 600; color: inherit }
+.effects p { margin: .25rem 0 0 }
 #progress { height: .75rem; margin-top: 1.5rem }
 #text { font-variant-numeric: tabular-nums }
 footer { margin-top: 2.5rem }

@@ -3,11 +3,20 @@ import { html, type Html } from '../../libs/pages/src';
 import { orderSubject } from '../webhooks/event-types';
 import { shopDocument } from './document';
 import type { Receiver, ShopState } from './live';
+import { orderPath } from './order/order-page';
 import { onceField } from './sent-forms';
 import { featuredStores, smallStores, tenantOf } from './stores';
 
 /** The parts of the page that change, by the id of their element. */
-function renderLiveParts({ situation, orders, receivers, rush, unplaced, complaint }: ShopState): Record<string, Html> {
+function renderLiveParts({
+  situation,
+  orders,
+  receivers,
+  rush,
+  unplaced,
+  complaint,
+  databaseUrl,
+}: ShopState): Record<string, Html> {
   const parts: Record<string, Html> = {
     situation: renderSituation(situation),
     acts: html`
@@ -19,6 +28,7 @@ function renderLiveParts({ situation, orders, receivers, rush, unplaced, complai
       <a class="button" href="/account">Try an account</a>
     `,
     unplaced: html`${unplaced > 0 && `${formatCount(unplaced)} wait to be placed`}`,
+    database: html`DATABASE_URL=${databaseUrl}`,
     complaint: html`${
       complaint !== undefined &&
       html`<b>A customer writes:</b> “I paid for order ${orderLink(complaint)}, but never got an invoice.” Click the order to find out why.`
@@ -41,8 +51,7 @@ function renderLiveParts({ situation, orders, receivers, rush, unplaced, complai
   return parts;
 }
 
-const orderLink = (number: number): Html =>
-  html`<a href="/admin/deliveries/search?q=${orderSubject({ number })}">${orderSubject({ number })}</a>`;
+const orderLink = (number: number): Html => html`<a href="${orderPath(number)}">${orderSubject({ number })}</a>`;
 
 /** Returns the caption that says how a receiver answers. */
 function receiverCaption(name: Receiver['name']): string {
@@ -94,15 +103,7 @@ export function shopUpdate(state: ShopState): object {
   };
 }
 
-/** Renders the notice about the order that the visitor has placed. */
-const placedNotice = (number: number): Html =>
-  html`<p class="notice good" role="status">
-    You placed ${orderSubject({ number })}. See <a href="/admin/deliveries/search?q=${orderSubject({ number })}">its story</a> or
-    <a href="/shop/mail?q=${orderSubject({ number })}">its email</a>.
-  </p>`;
-
-/** @param placed the number of the order that the visitor has just placed */
-export function shopPage(state: ShopState, databaseUrl: string, placed: number | undefined): string {
+export function shopPage(state: ShopState): string {
   const parts = renderLiveParts(state);
   return shopDocument({
     title: 'A shop',
@@ -111,12 +112,11 @@ export function shopPage(state: ShopState, databaseUrl: string, placed: number |
         <h1>A simulated marketplace</h1>
         <p class="dim">
           Each payment arrives as a webhook and starts a handler, which saves the order in one
-          transaction with an email to its customer and a webhook to its store. Click an order to see its story, or a store to open
+          transaction with an email to its customer and a webhook to its store. Click an order to follow it, or a store to open
           its portal. Some things here are broken on purpose, and the dashboard says:
         </p>
         <div id="situation">${parts.situation}</div>
         <p id="complaint">${parts.complaint}</p>
-        ${placed !== undefined && placedNotice(placed)}
         <form method="post" action="/shop/partners">${onceField()}<div class="buttons" id="acts">${parts.acts}</div></form>
         <div class="floor">
           <section>
@@ -135,9 +135,9 @@ export function shopPage(state: ShopState, databaseUrl: string, placed: number |
         </div>
         <footer class="dim small">
           <p>
-            Press Ctrl-C in the terminal while orders or deliveries are on their way, and start the shop again: they all arrive.
+            Press Ctrl-C in the terminal while orders or deliveries are on their way, and start the shop again. None is lost: what waits for a store that fails stays in the queue.
           </p>
-          <p>For <code>psql</code> and <code>npm run deliveries</code>: <code>DATABASE_URL=${databaseUrl}</code></p>
+          <p>For <code>psql</code> and <code>npm run deliveries</code>: <code id="database">${parts.database}</code></p>
         </footer>
     `,
   });

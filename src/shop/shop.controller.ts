@@ -15,17 +15,14 @@ import {
 import { ApiExcludeController } from '@nestjs/swagger';
 import { WebhookPortal } from 'nest-deliveries/webhook-portal';
 import { map, type Observable } from 'rxjs';
-import { DataSource } from 'typeorm';
-import { ErrorPageFilter } from '../pages/error-page.filter';
 import { HtmlPage } from '../pages/page';
-import { formNumber } from './form-values';
 import { LiveShopState } from './live';
 import { shopPage, shopUpdate } from './page';
 import { script } from './page.script';
 import { style } from './page.style';
 import { Rush } from './rush';
 import { type FormFields, requiredOnce, SentForms } from './sent-forms';
-import { Shop } from './shop.service';
+import { ShopErrorFilter } from './shop-error.filter';
 import { StoreOutages } from './store-outages';
 import { storeEndpoints, tenantOf } from './stores';
 import { ThisMachineGuard } from './this-machine.guard';
@@ -33,37 +30,26 @@ import { ThisMachineGuard } from './this-machine.guard';
 /** Serves the shop's page, and handles its buttons. */
 @ApiExcludeController()
 @UseGuards(ThisMachineGuard)
-@UseFilters(ErrorPageFilter)
+@UseFilters(new ShopErrorFilter())
 @Controller()
 export class ShopController {
   constructor(
-    private readonly shop: Shop,
     private readonly live: LiveShopState,
     private readonly outages: StoreOutages,
     private readonly rush: Rush,
     private readonly forms: SentForms,
     private readonly portal: WebhookPortal,
-    private readonly dataSource: DataSource,
   ) {}
 
   @Get()
   @HtmlPage()
-  async show(@Query('placed') value: unknown): Promise<string> {
-    const number = formNumber(value);
-    const placed = number !== undefined && (await this.shop.hasOrder(number)) ? number : undefined;
-    return shopPage(await this.live.read(), (this.dataSource.options as { url: string }).url, placed);
+  async show(): Promise<string> {
+    return shopPage(await this.live.read());
   }
 
   @Sse('shop/live')
   updates(): Observable<MessageEvent> {
     return this.live.states.pipe(map((state) => ({ data: shopUpdate(state) })));
-  }
-
-  @Post('shop/orders')
-  @Redirect('', 303)
-  async placeOrder(@Body() form: FormFields = {}): Promise<{ url: string }> {
-    const number = await this.forms.once(['order', requiredOnce(form)], () => this.shop.placeOrder());
-    return { url: `/?placed=${number}` };
   }
 
   @Post('shop/rush')

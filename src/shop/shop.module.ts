@@ -9,6 +9,7 @@ import { AccountController } from './account/account.controller';
 import { EmailLinksController } from './account/email-links.controller';
 import { InboxPageController } from './account/inbox-page.controller';
 import { LogoutTokens } from './account/logout-tokens';
+import { UnsentEmails } from './account/unsent-emails';
 import { Visitors } from './account/visitor';
 import { AccountVisits } from './account-visits';
 import { Checkout } from './checkout';
@@ -22,6 +23,8 @@ import { MailServer } from './mail-server';
 import { Mailbox } from './mailbox';
 import { MailboxController } from './mailbox.controller';
 import { ShopSetup } from './shop-setup';
+import { OrderController } from './order/order.controller';
+import { OrderStates } from './order/order-states';
 import { OrderExport } from './order-export';
 import { PartnerServers } from './partner-servers';
 import { PaymentProvider } from './payment-provider';
@@ -52,6 +55,7 @@ export class ShopModule {
       imports: [AccountsModule, AddressesModule, AnnouncementsModule, OrdersModule, RecoveryModule],
       controllers: [
         ShopController,
+        OrderController,
         MailboxController,
         ExportController,
         AccountController,
@@ -80,6 +84,8 @@ export class ShopModule {
         AccountVisits,
         Visitors,
         LogoutTokens,
+        UnsentEmails,
+        OrderStates,
         ShopSetup,
         Shop,
         LiveShopState,

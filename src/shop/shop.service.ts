@@ -76,10 +76,6 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
     return order!.number;
   }
 
-  async hasOrder(number: number): Promise<boolean> {
-    return (await this.dataSource.query<unknown[]>('SELECT FROM orders WHERE number = $1', [number])).length > 0;
-  }
-
   latest(count: number): Promise<RecentOrder[]> {
     return this.dataSource.query<RecentOrder[]>(
       `SELECT o.number, initcap(a.handle) AS customer, o.item, coalesce(l.points, 0) AS points

@@ -3,6 +3,7 @@ import { page } from '../../pages/page';
 import type { Mail } from '../mailbox';
 import { onceField } from '../sent-forms';
 import type { ReceivedToken } from './logout-tokens';
+import type { UnsentEmail } from './unsent-emails';
 import type { Visitor, VisitorAddress } from './visitor';
 
 /** The fields of the form that creates an account. */
@@ -28,19 +29,26 @@ export const signUpPage = ({ handle, email }: SignUpForm, error?: string): strin
       </form>`,
   );
 
+/** What the steps of a visit have caused. */
+export interface Effects {
+  readonly mails: readonly Mail[];
+  readonly unsent: readonly UnsentEmail[];
+  readonly tokens: readonly ReceivedToken[];
+}
+
 /** Renders the steps of a visit, beside the emails and logout tokens that they have caused. */
-export const accountPage = (visitor: Visitor, mails: readonly Mail[], tokens: readonly ReceivedToken[]): string =>
+export const accountPage = (visitor: Visitor, { mails, unsent, tokens }: Effects): string =>
   page(
     `The account ${visitor.handle}`,
     html`<div class="columns visit">
         ${card(
           { title: 'Things to try' },
           html`<ol class="rows">
-            ${[verificationStep, recoveryStep, announcementStep, sessionStep].map((step) => renderStep(visitor, step(visitor)))}
+            ${[verificationStep(visitor, unsent), recoveryStep(visitor), announcementStep(visitor), sessionStep(visitor)].map((step) => renderStep(visitor, step))}
           </ol>`,
         )}
         <div class="stack">
-          ${card({ title: 'Emails' }, html`<div id="emails" data-account="${visitor.accountId}" aria-live="polite">${renderMails(mails)}</div>`)}
+          ${card({ title: 'Emails' }, html`<div id="emails" data-account="${visitor.accountId}" aria-live="polite">${renderMails(mails, unsent)}</div>`)}
           ${card({ title: 'Logout tokens' }, html`<div id="tokens" aria-live="polite">${renderTokens(tokens)}</div>`)}
         </div>
       </div>
@@ -81,7 +89,7 @@ const renderStep = (visitor: Visitor, { title, status, text, forms }: Step): Htm
 
 const button = (action: string, label: string): Html => html`<button formaction="/account/${action}">${label}</button>`;
 
-function verificationStep({ address, session }: Visitor): Step {
+function verificationStep({ address, session }: Visitor, unsent: readonly UnsentEmail[]): Step {
   const title = '1. Verify your address';
   if (!address) return { title, status: false, text: 'This account has no address.', forms: [] };
   if (address.isVerified) {
@@ -89,12 +97,16 @@ function verificationStep({ address, session }: Visitor): Step {
     return { title, status: badge('good', 'Verified'), text, forms: [] };
   }
   const advice = session ? 'Choose another address.' : 'Sign in again, and choose another address.';
+  const hasFailed = unsent.some(({ addressId, isRetried }) => addressId === address.id && !isRetried);
+  const linkText = hasFailed
+    ? `The link could not be sent to ${address.email}. ${advice}`
+    : `Open the email to ${address.email}, and follow its link.`;
   return {
     title,
     status: badge('warn', 'Not verified'),
     text: address.isTaken
       ? `Another account has verified ${address.email}, so this one can't. ${advice}`
-      : `Open the email to ${address.email}, and follow its link.`,
+      : html`<span id="verification">${linkText}</span>`,
     forms: session ? [!address.isTaken && newLinkForm(address), addressForm(address)] : [],
   };
 }
@@ -122,17 +134,19 @@ const recoveryStep = ({ address, recovery }: Visitor): Step => ({
   forms: [address?.isVerified === true && button('recovery', 'Send a recovery link')],
 });
 
-function announcementStep({ address, wantsAnnouncements }: Visitor): Step {
+function announcementStep({ address, wantsAnnouncements, session }: Visitor): Step {
   const text = wantsAnnouncements
-    ? 'As an operator, write to all accounts. The email has a link to unsubscribe.'
-    : html`Announcements now reach only <a href="/inbox">your inbox</a>.`;
-  const buttons = html`${address?.isVerified && button('announcement', 'Send an announcement')}
-  ${!wantsAnnouncements && button('subscription', 'Subscribe again')}`;
+    ? 'As an operator, write to all accounts. The email has a link to unsubscribe, unless it is essential.'
+    : html`Announcements now reach only <a href="/inbox">your inbox</a>, unless they are essential.`;
+  const subscribeButton = !wantsAnnouncements && session !== undefined && button('subscription', 'Subscribe again');
+  const sendButtons =
+    address?.isVerified === true &&
+    html`${button('announcement', 'Send an announcement')} ${button('essential-announcement', 'Send an essential one')}`;
   return {
     title: '3. Get an announcement',
     status: !wantsAnnouncements && badge('plain', 'Unsubscribed'),
     text: address?.isVerified ? text : 'This needs a verified address.',
-    forms: [(address?.isVerified === true || !wantsAnnouncements) && buttons],
+    forms: [(sendButtons || subscribeButton) && html`${sendButtons} ${subscribeButton}`],
   };
 }
 
@@ -145,10 +159,27 @@ const sessionStep = ({ session }: Visitor): Step => ({
   forms: [session ? button('sign-out', 'Sign out') : button('sign-in', 'Sign in again')],
 });
 
-function renderMails(mails: readonly Mail[]): Html {
-  if (mails.length === 0) return html`<p class="dim">None has arrived.</p>`;
+const emailNames: Readonly<Record<UnsentEmail['kind'], string>> = {
+  verification_link: 'The verification link',
+  recovery_link: 'The recovery link',
+  notification: 'A notification',
+  announcement: 'An announcement',
+  welcome: 'The welcome email',
+};
+
+function renderUnsent({ id, kind, error, isRetried }: UnsentEmail): Html {
+  const cause = /^5\d\d$/.test(error) ? ', because the mail server has refused it' : '';
+  return html`<li>
+    ${badge(isRetried ? 'warn' : 'bad', isRetried ? 'Retrying' : 'Failed')} ${emailNames[kind]} was not sent${cause} (${error}).
+    <a href="/admin/deliveries/messages/${id}">See it in the dashboard</a>
+  </li>`;
+}
+
+function renderMails(mails: readonly Mail[], unsent: readonly UnsentEmail[]): Html {
+  if (mails.length + unsent.length === 0) return html`<p class="dim">None has arrived.</p>`;
   return html`<ol class="rows">
     ${mails.map(({ number, subject }) => html`<li><a href="/shop/mail/${number}">${subject}</a></li>`)}
+    ${unsent.map(renderUnsent)}
   </ol>`;
 }
 
@@ -172,18 +203,15 @@ function renderTokens(tokens: readonly ReceivedToken[]): Html {
  * stops when the browser uses another account, whose emails don't belong here.
  */
 export const accountScript = `
-const shown = new Map(['emails', 'tokens'].map((id) => [id, document.getElementById(id).innerHTML]));
-
 const accountOf = (page) => page.getElementById('emails')?.dataset.account;
 
 async function refresh() {
   const response = document.hidden ? undefined : await fetch('/account').catch(() => undefined);
   const latest = response?.ok && new DOMParser().parseFromString(await response.text(), 'text/html');
   if (latest && accountOf(latest) !== accountOf(document)) return;
-  for (const [id, before] of latest ? shown : []) {
-    const html = latest.getElementById(id).innerHTML;
-    if (html !== before) document.getElementById(id).innerHTML = html;
-    shown.set(id, html);
+  for (const id of latest ? ['emails', 'tokens', 'verification'] : []) {
+    const element = latest.getElementById(id);
+    if (element) showLive(id, element.innerHTML);
   }
   setTimeout(refresh, 700);
 }

@@ -18,6 +18,7 @@ import { type EmailAddress, emailAddress, EmailQueue } from 'nest-deliveries/ema
 import { randomInt } from 'node:crypto';
 import type { ServerResponse } from 'node:http';
 import type { EntityManager } from 'typeorm';
+import { v5 as uuidv5 } from 'uuid';
 import type { IncomingRequest } from '../../../libs/pages/src';
 import { AccountsService } from '../../accounts/accounts.service';
 import { AddressesService } from '../../addresses/addresses.service';
@@ -28,12 +29,14 @@ import { InboxService } from '../../notifications/inbox.service';
 import { ErrorPageFilter } from '../../pages/error-page.filter';
 import { HtmlPage, pageHeaders } from '../../pages/page';
 import { RecoveryService } from '../../recovery/recovery.service';
+import type { Session } from '../../sessions/session.guard';
 import { formText } from '../form-values';
 import { Mailbox } from '../mailbox';
 import { type FormFields, requiredOnce, SentForms } from '../sent-forms';
 import { ThisMachineGuard } from '../this-machine.guard';
 import { accountPage, accountScript, type SignUpForm, signUpPage } from './account-page';
 import { LogoutTokens } from './logout-tokens';
+import { UnsentEmails } from './unsent-emails';
 import { type Visitor, Visitors } from './visitor';
 
 const welcome = {
@@ -46,6 +49,12 @@ const announcement = {
   subject: 'Maintenance on Sunday',
   text: 'The shop is closed on Sunday from 02:00 to 03:00.\n\nOrders that you have placed are not affected.',
   essential: false,
+};
+
+const essentialAnnouncement = {
+  subject: 'Our terms change',
+  text: 'New terms apply from next month.\n\nYou get this email even if you have unsubscribed from announcements.',
+  essential: true,
 };
 
 /** Serves the page on which a visitor tries the account service, and handles its buttons. */
@@ -62,6 +71,7 @@ export class AccountController {
     private readonly announcements: AnnouncementsService,
     private readonly inbox: InboxService,
     private readonly mailbox: Mailbox,
+    private readonly unsentEmails: UnsentEmails,
     private readonly logoutTokens: LogoutTokens,
     private readonly emails: EmailQueue,
     private readonly forms: SentForms,
@@ -76,7 +86,11 @@ export class AccountController {
       return signUpPage({ handle, email: `${handle}@example.com` });
     }
     const { accountId } = visitor;
-    return accountPage(visitor, await this.mailbox.about(accountId), await this.logoutTokens.about(accountId));
+    return accountPage(visitor, {
+      mails: await this.mailbox.about(accountId),
+      unsent: await this.unsentEmails.about(accountId),
+      tokens: await this.logoutTokens.about(accountId),
+    });
   }
 
   @Post()
@@ -145,10 +159,17 @@ export class AccountController {
     await this.announcements.send({ id: requiredOnce(form), ...announcement }, 'you');
   }
 
+  @Post('essential-announcement')
+  @Redirect('/account', 303)
+  async announceEssential(@Body() form: FormFields = {}): Promise<void> {
+    // Both buttons share a form, and each needs its own id.
+    await this.announcements.send({ id: uuidv5('essential', requiredOnce(form)), ...essentialAnnouncement }, 'you');
+  }
+
   @Post('subscription')
   @Redirect('/account', 303)
   async subscribe(@Req() request: IncomingRequest, @Body() form: FormFields = {}): Promise<void> {
-    const { accountId } = await this.requireVisitor(request, form);
+    const { accountId } = requireSession(await this.requireVisitor(request, form));
     await this.inbox.setAnnouncementsByEmail(accountId, true);
   }
 
@@ -181,7 +202,9 @@ export class AccountController {
     @Body() form: FormFields = {},
   ): Promise<void> {
     const visitor = await this.visitors.find(request);
-    if (visitor?.accountId === form['account']) this.visitors.forget(response);
+    if (!visitor || visitor.accountId !== form['account']) return;
+    if (visitor.session) await this.visitors.signOut(visitor.session);
+    this.visitors.forget(response);
   }
 
   @Get('page.js')
@@ -207,8 +230,8 @@ export class AccountController {
   }
 
   /** @throws UnauthorizedException if the session has ended */
-  private async replaceAddress({ session }: Visitor, addressId: string, email: EmailAddress): Promise<void> {
-    if (!session) throw new UnauthorizedException('Your session has ended. Sign in again.');
+  private async replaceAddress(visitor: Visitor, addressId: string, email: EmailAddress): Promise<void> {
+    const session = requireSession(visitor);
     await this.forms.once(['address', addressId, email], () => this.addresses.replace(session, addressId, email));
   }
 
@@ -223,4 +246,10 @@ export class AccountController {
     if (visitor.accountId === form['account']) return visitor;
     throw new ConflictException(`This browser now uses the account ${visitor.handle}, so nothing was changed.`);
   }
+}
+
+/** @throws UnauthorizedException if the visitor's session has ended */
+function requireSession({ session }: Visitor): Session {
+  if (!session) throw new UnauthorizedException('Your session has ended. Sign in again.');
+  return session;
 }

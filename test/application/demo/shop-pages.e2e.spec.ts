@@ -1,10 +1,12 @@
 import { join } from 'node:path';
 import type { BrowserContext, Page } from 'playwright-core';
+import { OrdersService } from '../../../src/orders/orders.service';
+import { MailServer } from '../../../src/shop/mail-server';
 import { checkForms } from '../../support/forms/check-forms';
 import { longTest } from '../../support/long-run';
 import { seriousFindings } from '../../support/operators/axe';
 import { describeInBrowser, TestBrowser } from '../../support/operators/browser';
-import { until } from '../../support/until';
+import { gate, until } from '../../support/until';
 import { shopSite } from './support/shop-site';
 import { RunningShop } from './support/running-shop';
 
@@ -238,13 +240,118 @@ describeInBrowser('a visitor of the shop', () => {
     expect(await textOf()).toContain('You are signed out');
   });
 
-  it('places one order, and finds its email', async () => {
+  const see = (pattern: RegExp) => until(`the page says ${pattern}`, async () => pattern.test(await textOf()), 20_000);
+
+  /** Places orders of the customer Ada, and returns the number of the first. */
+  async function placeOrders(item: string, store: string, length = 1): Promise<number> {
+    const [ada] = await shop.database.query<{ id: string }>(`SELECT id FROM accounts WHERE handle = 'ada'`);
+    const orders = Array.from({ length }, () => ({ accountId: ada!.id, item, store }));
+    return (await shop.get(OrdersService).place(orders))[0]!.number;
+  }
+
+  it('gets a verification link while the emails about orders wait', async () => {
+    const stall = gate();
+    shop.get(MailServer).onMail((to) => (to.endsWith('@customers.example') ? stall.passed : undefined));
+    try {
+      await placeOrders('a lamp', 'acme', 5);
+      await signUp('hurried');
+      await page.locator('#emails').getByText('Verify your address').waitFor({ timeout: 20_000 });
+    } finally {
+      stall.open();
+    }
+  });
+
+  it('sees that the emails to a refused address have failed, until another address works', async () => {
+    await signUp('dotted', 'a..b@example.com');
+    await see(/The verification link was not sent, because the mail server has refused it \(501\)/);
+    await see(/The welcome email was not sent/);
+    await page.reload();
+    expect(await textOf()).not.toContain('Open the email to');
+    await inspect('refused-address');
+
+    await page.getByLabel('Another address').fill('dotted@example.com');
+    await press('Change the address');
+    expect(await textOf()).toContain('Open the email to dotted@example.com');
+  });
+
+  it('gets an essential announcement after unsubscribing, and subscribes again only when signed in', async () => {
+    await signUpAndVerify('quiet');
+    await press('Send an announcement');
+    await page.goto(await linkIn('Maintenance on Sunday', 'a:text("Unsubscribe")'));
+    expect(await textOf()).toContain('essential');
+    await press('Unsubscribe');
+    expect(await textOf()).toContain('essential');
+    await follow('Go to your account');
+    await press('Send an essential one');
+    await page.locator('#emails').getByText('Our terms change').waitFor();
+    await inspect('essential');
+
+    const tab = await browser.page(page.context());
+    await tab.goto('/account');
+    await press('Sign out', tab);
+    expect(await button('Subscribe again', tab).count()).toBe(0);
+    await press('Subscribe again');
+    expect(await textOf()).toContain('Your session has ended');
+    expect(await count(`accounts WHERE handle = 'quiet' AND NOT announcements_by_email`)).toBe(1);
+  });
+
+  it('is signed out of the old account when creating another', async () => {
+    await signUp('former');
+    await press('Create another account');
+    expect(await sessionsOf('former')).toBe(0);
+  });
+
+  it('cannot name a passkey with spaces alone, and loses the spaces around a name', async () => {
+    await signUpAndVerify('spacious');
+    await press('Send a recovery link');
+    const link = await linkIn('Recover your account');
+    const recoverWith = async (passkey: string) => {
+      const body = new URLSearchParams({ token: new URL(link).searchParams.get('token')!, passkey });
+      return (await fetch(`${shop.url}/recover`, { method: 'POST', body })).status;
+    };
+    expect([await recoverWith('   '), await recoverWith('\u00a0'), await recoverWith(' Tablet ')]).toEqual([
+      400, 400, 200,
+    ]);
+    expect(await count(`passkeys WHERE name = 'Tablet'`)).toBe(1);
+  });
+
+  it('reads a footer that promises nothing for failing stores, and that has the current database', async () => {
+    await page.goto('/');
+    expect(await page.textContent('footer')).not.toContain('they all arrive');
+    await page.evaluate(`document.querySelector('#database').textContent = 'DATABASE_URL=old'`);
+    await page.evaluate(`shownHtml.clear()`);
+    await page.locator('footer').getByText(shop.database.url).waitFor({ timeout: 20_000 });
+  });
+
+  it('keeps the link to an order under a press, while new orders arrive', async () => {
+    await page.goto('/');
+    const link = page.locator('#orders a').first();
+    await until('the first update has come', () => page.evaluate('shownHtml.size'));
+    await link.hover();
+    await page.mouse.down();
+    const pressed = await page.locator('#orders a:active').textContent();
+    const newer = await placeOrders('a lamp', 'acme');
+    await page.evaluate(
+      `new Promise((done) => updates.addEventListener('message', ({ data }) => data.includes('ord_${newer}') && done()))`,
+    );
+    await page.mouse.up();
+    await page.getByRole('heading', { name: pressed! }).waitFor({ timeout: 20_000 });
+  });
+
+  it("sees on an order's page why its invoice is missing, and why its webhook waits", async () => {
+    await page.goto(`/shop/orders/${await placeOrders('a gift card', 'hooli')}`);
+    await see(/Invoice Failed.*TypeError.*Webhook to hooli Waiting The store is down, and answers 503/);
+    await inspect('broken-order');
+  });
+
+  it('places one order, sees its invoice and points, and finds its email', async () => {
     await page.goto('/');
     await pressTwice('Place one order');
-    const [, number] = /You placed ord_(\d+)/.exec(await textOf())!;
+    await see(/Invoice Written .*including 20 % tax.*Loyalty points Added \w+ now has [\d,]+0 points/);
+    const [, number] = /ord_(\d+)/.exec(await textOf())!;
+    await see(/Email Sent/);
     await inspect('one-order');
-    await shop.settle();
-    await follow('its email');
+    await follow('Find it in the mailbox');
     expect(await page.locator('main li a').allTextContents()).toEqual([expect.stringContaining(`Order ${number}:`)]);
 
     await signUp('long', `${'a'.repeat(60)}@${'b'.repeat(60)}.example`);
@@ -269,13 +376,19 @@ describeInBrowser('a visitor of the shop', () => {
     await page.waitForURL(url);
   });
 
-  it.each(['/nothing', '/shop/mail/999999', '/shop/mail/x', '/shop/exports/x', '/inbox/cut', '/recover?token=cut'])(
-    'gets a page with a way on at %s',
-    async (path) => {
-      expect((await page.goto(path))!.status()).toBe(404);
-      expect(await page.getByRole('link', { name: 'Home' }).count()).toBe(1);
-    },
-  );
+  it.each([
+    ['/nothing', '/'],
+    ['/shop/mail/999999', '/shop/mail'],
+    ['/shop/mail/x', '/shop/mail'],
+    ['/shop/exports/x', '/shop/exports'],
+    ['/shop/orders/999999', '/'],
+    ['/shop/webhooks?store=x', '/'],
+    ['/inbox/cut', '/account'],
+    ['/recover?token=cut', '/account'],
+  ])('gets a page at %s that leads to %s', async (path, wayOn) => {
+    expect((await page.goto(path))!.status()).toBe(404);
+    expect(await page.locator('main a').getAttribute('href')).toBe(wayOn);
+  });
 
   it('finds the orders of a rush, the broken stores, the mailbox and a true complaint after a restart', async () => {
     await signUpAndVerify('patient');

@@ -87,7 +87,8 @@ describeInBrowser('npm start', () => {
 
   it('leads from a complaint through the story of its order to the bug in a handler', async () => {
     const other = await browser.page(page.context());
-    const search = url + (await page.getAttribute('#complaint a', 'href'));
+    await other.goto(url + (await page.getAttribute('#complaint a', 'href')));
+    const search = url + (await other.getByRole('link', { name: 'See its story' }).getAttribute('href'));
     const story = await until(
       'the invoice has failed, and the shop has apologized',
       async () => {

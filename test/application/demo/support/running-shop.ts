@@ -1,3 +1,4 @@
+import type { Type } from '@nestjs/common';
 import { DeliveryOperations } from 'nest-deliveries';
 import { type Application, startApplication } from '../../../../src/application';
 import { freePort } from '../../../../src/free-port';
@@ -36,6 +37,10 @@ export class RunningShop {
 
   get operations(): DeliveryOperations {
     return this.application.nest.get(DeliveryOperations);
+  }
+
+  get<T>(provider: Type<T>): T {
+    return this.application.nest.get(provider);
   }
 
   /** Stops the shop and its receivers, runs `meanwhile`, and starts new ones. */
