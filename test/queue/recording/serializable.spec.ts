@@ -57,7 +57,7 @@ async function recordTogether(open: Open, type: string, keys: string[]) {
     }),
   );
   const results = await Promise.allSettled(transactions);
-  return results.map((result) => (result.status === 'fulfilled' ? 'committed' : result.reason.code));
+  return results.map((result) => (result.status === 'fulfilled' ? 'committed' : String(result.reason.code)));
 }
 
 describe.each(Object.entries(openers))('SERIALIZABLE transactions of %s', (_, open) => {
@@ -82,5 +82,5 @@ it.each(types)('keeps the deferred deliveries of a transaction that resets its s
     await app().recorder.emit(eventOf(type)({ key: 'after' }));
   });
 
-  expect((await fixture.rows()).map(({ payload }) => payload.key).toSorted()).toEqual(['after', 'before']);
+  expect((await fixture.rows()).map(({ payload }) => String(payload.key)).toSorted()).toEqual(['after', 'before']);
 });
