@@ -62,6 +62,7 @@ export {
   type DeliveryConditions,
   conditionKinds,
   isInstant,
+  noPlace,
   readActor,
   readConditions,
   isUuid,
@@ -112,6 +113,8 @@ export { type ProcessView, unsubscribedText, processWorkload } from './reading/p
 export type { Unsubscribed } from '../../queue/src';
 export type { Replay, ReplayOptions, ReplayPreview, ReplayRequest, ReplaySkips } from './changing/replay/replay';
 export { eventsText, previewText, replayText, whyNoReplay } from './changing/replay/replay-text';
+export { distinctivePart, findSimilarNames } from './reading/search/similar-names';
+export { StoredSpellings } from './reading/search/stored-spellings';
 export type { Story, StoryEntry } from './reading/story/story';
 export {
   countsLabel,
@@ -120,6 +123,8 @@ export {
   storyDeliveries,
   entryHeading,
   hitsOutsideStory,
+  matchedNameText,
+  otherSubjects,
   addsToSearchResults,
   recipientLabels,
   repeatLabel,

@@ -38,6 +38,7 @@ import { StoryPlaces } from './reading/story/story-places';
 import { SituationGauge } from './judging/situation/situation-gauge';
 import { Situations } from './judging/situation/situations';
 import { StuckReceivers } from './judging/situation/facts/stuck-receivers';
+import { StoredSpellings } from './reading/search/stored-spellings';
 import { Waits } from './reading/wait/waits';
 import { ChannelNames } from './reading/channels/channel-names';
 
@@ -59,6 +60,7 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     ReceiverFinder,
     MessageSearch,
     Search,
+    StoredSpellings,
     StoryPlaces,
     Stories,
     RevivableChannels,

@@ -170,7 +170,7 @@ it('says before and after the cancel of an ordered delivery what can be done wit
   const page = await (await open('messages')).follow(/^booked$/);
   expect(page.heading).toContain('“Run again” can then queue its event behind the others.');
   expect((await page.click('Cancel it')).heading).toContain('Run again');
-  expect((await open('log')).rows('Log')[0]).toMatch(/^Cancelled a delivery of a handler /);
+  expect((await open('log')).rows('Log')[0]).toMatch(/^Cancelled a delivery of (?!a handler)/);
 });
 
 it('gives an attempt the same duration in the timeline and in the details', async () => {

@@ -591,6 +591,7 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
   }},
   StoryModel: {"type":"object","required":["text","entries","next","isCut"],"properties":{
     "text":{"type":"string","description":"The searched text, in the spelling that was found."},
+    "matched":{"type":"string","enum":["account","id","key","message_id","ordering_key","subject"],"description":"What the text is: a subject, the id of an event, a delivery or a message, the account of an email, the sender's id of a received message, the idempotency key of a published one, or an ordering key. If it is several of these, this is the first. Missing if nothing was found."},
     "entries":{"type":"array","items":{"$ref":"StoryEntryModel"},"description":"Oldest first. Empty if nothing was found."},
     "next":{"type":"string","nullable":true,"description":"Pass it as `after` to get older entries; null on the last page."},
     "isCut":{"type":"boolean","description":"Whether entries or deliveries are missing from this page, because there are too many."},

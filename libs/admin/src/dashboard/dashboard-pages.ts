@@ -1,4 +1,5 @@
 import { Injectable } from '@nestjs/common';
+import { matchChoice } from '../../../options/src';
 import { handlersChannel, InvalidRequestError } from '../../../queue/src';
 import {
   ChannelList,
@@ -15,11 +16,14 @@ import {
   hitsOutsideStory,
   addsToSearchResults,
   listStart,
+  otherSubjects,
   read,
   ReceiverFinder,
   ReceiverNames,
   RecentOutages,
   type SearchHit,
+  StoredSpellings,
+  type Story,
   withoutPayload,
 } from '../../../operations/src';
 import type { DashboardResponse } from './answer';
@@ -28,7 +32,7 @@ import { confirmPage } from './pages/confirm-page';
 import { invalidFilterPage } from './pages/filter-form';
 import { scheduledCancelWarning } from './pages/list-actions';
 import { tabStates, tabCount } from './pages/list-tabs';
-import { logPage, auditedReceiver } from './pages/log-page';
+import { type LogFacts, logPage, auditedReceiver } from './pages/log-page';
 import { messagePage } from './pages/message-page';
 import { messagesPage } from './pages/messages-page';
 import { nowPage, nowWindows } from './pages/now-page';
@@ -39,7 +43,7 @@ import { findPause, pausedName } from './pauses';
 import { readConditions, readSingleValue } from './read-conditions';
 import { RecentOperations } from './recent-operations';
 import { planRunAgain } from './run-again';
-import { bulkActions } from './view/links';
+import { bulkActions, withQuery } from './view/links';
 import type { View } from './view/view';
 import { EmailRecipientReader } from '../email-recipients';
 
@@ -64,6 +68,7 @@ export class DashboardPages {
     private readonly recentOutages: RecentOutages,
     private readonly recent: RecentOperations,
     private readonly receivers: ReceiverFinder,
+    private readonly spellings: StoredSpellings,
   ) {}
 
   /** Renders the overview page "Now". */
@@ -195,7 +200,10 @@ export class DashboardPages {
       this.operations.operationList({ limit: 100 }).then((latest) => this.recent.withReceiverNames(latest)),
     ]);
     const names = await this.names.of(page.events.flatMap((event) => auditedReceiver(event) ?? []));
-    return { page: logPage(view, { filter, page, operations, nameOf: (place) => names.named(place).name }) };
+    const changed = await this.descriptions.readStates(page.events.flatMap(({ deliveryId }) => deliveryId ?? []));
+    const deliveries = await this.descriptions.summaries([...changed.values()]);
+    const nameOf: LogFacts['nameOf'] = (place) => names.named(place).name;
+    return { page: logPage(view, { filter, page, operations, deliveries, nameOf }) };
   }
 
   /** Renders the search results, or redirects to the only result. */
@@ -211,14 +219,27 @@ export class DashboardPages {
     const isOlder = story !== undefined && before !== undefined;
     const others = isOlder ? [] : await this.operations.search(story?.text ?? text, options);
     const all = isOlder || isNarrowed ? others : [...(await this.findHandlerHits(text, others)), ...others];
-    const redirectHref = after === undefined ? singleResultHref(all, story) : undefined;
+    const isEmpty = !story && all.length === 0 && !isNarrowed;
+    const subjects = isEmpty || story?.matched === 'ordering_key' ? await this.suggestSubjects(text, story) : [];
+    const respelled = isEmpty ? matchChoice(text, subjects) : undefined;
+    if (respelled !== undefined && respelled !== text.trim()) return { goTo: withQuery('search', { q: respelled }) };
+    const redirectHref = after === undefined && subjects.length === 0 ? singleResultHref(all, story) : undefined;
     if (redirectHref !== undefined) return { goTo: redirectHref };
     const hits = story ? hitsOutsideStory(story, all) : all;
     const hindrances = await this.finder.readHindrances([
       ...hits.flatMap((hit) => ('message' in hit ? hit.message.deliveries : [])),
       ...(story ? storyDeliveries(story) : []),
     ]);
-    return { page: searchPage(view, { text: story?.text ?? text.trim(), customer, story, hits, hindrances }) };
+    return {
+      page: searchPage(view, { text: story?.text ?? text.trim(), customer, story, hits, subjects, hindrances }),
+    };
+  }
+
+  /** Returns the subjects that a text may mean, which has matched nothing or only an ordering key. */
+  private async suggestSubjects(text: string, story: Story | undefined): Promise<string[]> {
+    const own = story ? otherSubjects(story) : [];
+    if (own.length > 0) return own;
+    return new SlowParts().fallBackOnTimeout('suggestions', this.spellings.suggestSubjects(text), []);
   }
 
   /** Finds the handlers with this name that the search missed: it only knows those that have a lane and have run. */
@@ -251,6 +272,16 @@ export class DashboardPages {
       this.channels.names(),
       this.recent.of(view, conditions),
     ]);
+    if (page.deliveries.length === 0 && !isLaterPage && !view.isRefresh) {
+      const corrected = await slow.fallBackOnTimeout(
+        'other spellings',
+        this.spellings.correctConditions(conditions),
+        {},
+      );
+      if (Object.keys(corrected).length > 0) {
+        return { goTo: `messages?${new URLSearchParams({ ...Object.fromEntries(query), ...corrected }).toString()}` };
+      }
+    }
     const isOnlyPage = !isLaterPage && page.next === undefined;
     const knownCount = isOnlyPage
       ? { count: page.deliveries.length, capped: false }

@@ -15,6 +15,7 @@ import {
   Processes,
   read,
   type ReplayRequest,
+  StoredSpellings,
 } from '../../../operations/src';
 import { handlerChannels, handlersChannel, InvalidRequestError, isMissingRight } from '../../../queue/src';
 import type { DashboardResponse } from './answer';
@@ -77,6 +78,7 @@ export class HandlerPages {
     private readonly charts: Charts,
     private readonly processList: Processes,
     private readonly recent: RecentOperations,
+    private readonly spellings: StoredSpellings,
   ) {}
 
   /** Renders the table of all handlers, filtered by name or event type. */
@@ -205,7 +207,11 @@ export class HandlerPages {
     const replays = await this.operations.replays({ handler: handler.name, limit: 5 });
     const facts = { handler, replays, values: Object.fromEntries(query) };
     try {
-      const request = readReplayRequest(query, view, 'preview');
+      let request = readReplayRequest(query, view, 'preview');
+      if (typeof request.subject === 'string') {
+        facts.values.subject = await this.spellings.correctSubject(request.subject);
+        request = { ...request, subject: facts.values.subject };
+      }
       const planned = query.has('preview')
         ? { request, preview: await this.operations.previewReplay(request) }
         : undefined;

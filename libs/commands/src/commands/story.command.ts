@@ -4,7 +4,9 @@ import {
   truncatedStoryNotice,
   entryHeading,
   explainEmailError,
+  matchedNameText,
   type MessageDelivery,
+  otherSubjects,
   plainLine,
   recipientLabels,
   repeatLabel,
@@ -58,6 +60,9 @@ export function printStory(story: Story): void {
   for (const entry of story.entries.filter((each) => statusCountLabels(each).length > 0)) {
     print(`The rest with the command list and --event-id ${entry.id}\n`);
   }
+  const matchedText = matchedNameText(story);
+  const [subject] = otherSubjects(story);
+  if (matchedText && subject !== undefined) printLines(`${matchedText} See the story of ${subject}.`);
   if (story.isCut) print(`${truncatedStoryNotice}\n`);
   if (story.next !== null) print(`Older entries with the command story and --after ${story.next}\n`);
 }

@@ -1,15 +1,21 @@
-import { parseNumber, parseUuid } from '../../../options/src';
-import { csvFile, WebhookInputError, WebhookStateError } from '../../../webhooks/src';
+import { cleanPasted, matchChoice, parseNumber, parseUuid } from '../../../options/src';
+import { csvFile, type MessageFilter, WebhookInputError, WebhookStateError } from '../../../webhooks/src';
 import { lastManualAttemptAt, messagePage } from '../pages/message-page';
 import { messagesPage } from '../pages/messages-page';
 import { endpointNames } from '../pages/names';
-import type { Redirect, Page } from '../pages/view';
+import { type Page, querySuffix, type Redirect } from '../pages/view';
 import { fieldErrorText } from './field-errors';
 import { readMessageQuery } from './message-query';
 import { attemptsAtEndpoint, maxPendingMs, waitForManualAttempt } from './manual-attempts';
 import { type Download, idempotencyOption, type Visit } from './visit';
 
-export async function showMessages(visit: Visit): Promise<Page> {
+/** Returns the names that a search text may mean, if no message has the text itself. */
+async function suggestNames({ webhooks }: Visit, { search }: MessageFilter): Promise<string[]> {
+  if (search === undefined || (await webhooks.messages({ search })).items.length > 0) return [];
+  return (await webhooks.forPortal.suggestNames(search)).filter((name) => name !== cleanPasted(search));
+}
+
+export async function showMessages(visit: Visit): Promise<Page | Redirect> {
   const { view, webhooks, catalog, query } = visit;
   const endpoints = await webhooks.forPortal.endpoints();
   const names = endpointNames(endpoints);
@@ -24,11 +30,10 @@ export async function showMessages(visit: Visit): Promise<Page> {
   };
   try {
     const messages = filter && (await webhooks.messages({ ...filter, ...(before && { before }) }));
-    const mayBePart = filter?.search && messages?.items.length === 0 && !before;
-    const containing =
-      mayBePart && !data.similar ? await webhooks.forPortal.findNameContaining(filter.search.trim()) : undefined;
-    const similar = data.similar ?? (containing === filter?.search ? undefined : containing);
-    return messagesPage(view, { ...data, similar, messages });
+    const suggested = filter && messages?.items.length === 0 && !before ? await suggestNames(visit, filter) : [];
+    const search = matchChoice(filter?.search, suggested);
+    if (search !== undefined) return { goTo: `messages${querySuffix({ ...data.input, search })}` };
+    return messagesPage(view, { ...data, similar: data.similar ?? suggested[0], messages });
   } catch (error) {
     if (!(error instanceof WebhookInputError) || error.field === 'before') throw error;
     return messagesPage(view, {
@@ -45,7 +50,8 @@ export async function exportMessages(visit: Visit): Promise<Download | Redirect>
   const { filter, warnings } = readMessageQuery(visit, endpoints);
   // The page with the list shows what is wrong with the filter.
   if (!filter || warnings.length > 0) return { goTo: `messages?${visit.query.toString()}` };
-  return { file: csvFile(await visit.webhooks.exportMessages(filter)) };
+  const search = matchChoice(filter.search, await suggestNames(visit, filter));
+  return { file: csvFile(await visit.webhooks.exportMessages({ ...filter, ...(search && { search }) })) };
 }
 
 /**

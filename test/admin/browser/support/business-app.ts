@@ -1,3 +1,4 @@
+import type { DynamicModule, Type } from '@nestjs/common';
 import { DeliveryRecorder } from 'nest-deliveries';
 import { type WebhookKeyring, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
 import { orderEvents } from '../../../support/webhooks/fill-webhooks';
@@ -15,13 +16,17 @@ export interface BusinessApp extends DashboardApp {
   publish(tenant: string, type: keyof typeof orderEvents, order: string): Promise<string>;
 }
 
-export async function startBusinessApp(databaseUrl: string): Promise<BusinessApp> {
+export async function startBusinessApp(
+  databaseUrl: string,
+  { imports = [], providers = [] }: { imports?: DynamicModule[]; providers?: Type[] } = {},
+): Promise<BusinessApp> {
   const keyring = newKeyring();
   const app = await startDashboardApp(databaseUrl, {
+    providers,
     deliveries: {
       // Like the default schedule, a list of delays keeps its times after an outage.
       channels: { webhooks: { retry: Array<'1h'>(72).fill('1h') } },
-      imports: [WebhooksModule.forRoot({ keyring, eventTypes: orderEvents, http: { testMode: true } })],
+      imports: [WebhooksModule.forRoot({ keyring, eventTypes: orderEvents, http: { testMode: true } }), ...imports],
     },
   });
   const webhooks = app.nest.get<Webhooks<typeof orderEvents>>(Webhooks);

@@ -4,12 +4,14 @@ import {
   conditionTexts,
   type DeliveryConditions,
   isInstant,
+  noPlace,
   type Receiver,
   selectsHandlers,
 } from '../../../../operations/src';
 import { conditionsToQuery, withQuery } from '../view/links';
 import { hiddenInputs, link, type PageContent, type View } from '../view/view';
 import { bidiIsolated } from '../view/text';
+import { refusalNotice } from './refusal-notice';
 
 type ConditionName = keyof DeliveryConditions;
 
@@ -34,12 +36,14 @@ export function conditionLabel(
 ): string {
   // Operators know receivers; lanes are how channels separate them.
   if (name === 'lane') return hasOnlyHandlers || selectsHandlers(conditions) ? 'Handler' : 'Receiver';
+  if (name === 'place' && conditions.place === noPlace) return 'Error';
   return name === 'channel' && hasOnlyHandlers ? 'Among' : conditionTexts[name].label;
 }
 
 /** Renders the value of a condition. A lane is shown as the name of its receiver, if that is known. */
 export function conditionValue(view: View, name: ConditionName, value: unknown, receiverName?: string): HtmlValue {
   if (name === 'ids') return `${(value as string[]).length} selected`;
+  if (name === 'place' && value === noPlace) return 'not thrown';
   if (isInstant(name)) return view.clock.time(value as Date);
   return bidiIsolated(name === 'lane' ? (receiverName ?? (String(value) || 'none')) : String(value));
 }
@@ -105,8 +109,7 @@ export function filterForm(view: View, { values, channels, error }: Filter): Htm
  * @param meanings the receivers among which the operator has to choose
  */
 export function invalidFilterPage(view: View, filter: Required<Filter>, meanings: readonly Receiver[]): PageContent {
-  const { path, rule } = filter.error;
-  const field = conditionNames.find((name) => name === path);
+  const labels = new Map(conditionNames.map((name) => [name, conditionLabel(view, name)]));
   const choices = meanings.map(({ channel, lane, name }) => {
     const href = withQuery('messages', { ...filter.values, channel, lane: lane! });
     return html`<li><span>${link(view, href, bidiIsolated(`${name} of ${channel}`))} <span class="dim">${name !== lane && lane}</span></span></li>`;
@@ -115,7 +118,7 @@ export function invalidFilterPage(view: View, filter: Required<Filter>, meanings
     title: 'Check the filter',
     nav: 'messages',
     main: html`${heading({ above: link(view, 'messages', 'Deliveries'), title: 'Check the filter' })}
-      <p class="notice bad" id="refused" role="alert">${field ? conditionLabel(view, field) : path.slice(0, 100)} ${rule}.</p>
+      ${refusalNotice(view, filter.error, labels)}
       ${choices.length > 0 && card({ title: 'Which do you mean?', isFlush: true }, html`<ul class="rows">${choices}</ul>`)}
       ${card({}, filterForm(view, filter))}`,
   };

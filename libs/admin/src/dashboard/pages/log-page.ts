@@ -3,8 +3,10 @@ import {
   type AuditEvent,
   type AuditFilter,
   type AuditPage,
+  type DeliverySummary,
   eventsText,
   isInstant,
+  noPlace,
   type Receiver,
 } from '../../../../operations/src';
 import { messageHref, receiverHref, replayHref, withQuery } from '../view/links';
@@ -12,6 +14,8 @@ import { everyChannel, hasHandlers } from '../../../../queue/src';
 import { emptyState, link, type PageContent, type View } from '../view/view';
 import { bidiIsolated, deliveriesText } from '../view/text';
 import { isActive, operationsView, operationProgressSentence, type ShownOperation } from './operation-view';
+import { withEmailNamed } from './queued-emails';
+import { withTickNamed } from './ticks';
 
 /** The text of a log entry, by the type of its audit event. */
 const auditEventTexts: Readonly<Record<string, string>> = {
@@ -30,6 +34,8 @@ export interface LogFacts {
   readonly page: AuditPage;
   /** The latest bulk operations. */
   readonly operations: readonly ShownOperation[];
+  /** The deliveries that the page's entries are about. Those that clean-up has deleted are missing. */
+  readonly deliveries: readonly DeliverySummary[];
   /** Returns the display name of a receiver. */
   readonly nameOf: (receiver: ReceiverKey) => string;
 }
@@ -96,15 +102,16 @@ const bulkOperationTexts: Readonly<Record<string, string>> = {
 };
 
 /** Builds the table row for one entry of the audit log. */
-function logRow(view: View, event: AuditEvent, { operations, nameOf }: LogFacts): Row {
+function logRow(view: View, event: AuditEvent, { operations, deliveries, nameOf }: LogFacts): Row {
   const { id, actor, occurredAt, payload } = event;
   const stopped = operations.find((each) => each.id === id && each.status === 'stopped');
   const details = Object(payload) as Record<string, unknown>;
+  const delivery = deliveries.find((each) => each.id === event.deliveryId);
   const place = auditedReceiver(event);
   const receiver = place && { ...place, name: nameOf(place) };
   return {
     cells: [
-      html`${typeof details.operation === 'string' ? describeBulkEntry(view, details, receiver) : describeSingleEntry(view, event, receiver)}
+      html`${typeof details.operation === 'string' ? describeBulkEntry(view, details, receiver) : describeSingleEntry(view, event, receiver, delivery)}
       ${stopped && html`<small>${view.clock.sentence(operationProgressSentence(view, stopped))}</small>`}`,
       actor === null ? 'Clean-up' : link(view, withQuery('log', { actor }), actor),
       html`<span class="dim">${view.clock.age(occurredAt)}</span>`,
@@ -124,6 +131,7 @@ function describeBulkEntry(
   const { status: _, state, ids, ...others } = query;
   const conditionTexts = Object.entries(others).map(([name, value]) => {
     if (isInstant(name)) return `${name} ${view.clock.text(new Date(value))}`;
+    if (name === 'place' && value === noPlace) return 'error not thrown';
     return name === 'lane' ? (receiver?.name ?? value) : value;
   });
   const text = `${bulkOperationTexts[String(operation)]} ${deliveriesText(Number(deliveries))}`;
@@ -146,8 +154,21 @@ function describeHandlerEntry(view: View, type: string, details: Record<string, 
     ${details.again === true && html`<span class="dim">also those that it already got</span>`}`;
 }
 
+/** Names the handler or receiver of a delivery, and its subject or else its event. */
+function describeDelivery(delivery: DeliverySummary): Html {
+  const { handler, lane, receiverName, destination, subject, title } = withTickNamed(withEmailNamed(delivery));
+  const owner = handler ? `of ${handler}` : `to ${lane === null ? destination : receiverName}`;
+  const about = subject ?? title;
+  return html`${bidiIsolated(owner)} ${about && html`<small><bdi>${about}</bdi></small>`}`;
+}
+
 /** Describes a log entry about a single delivery, handler, receiver or channel. */
-function describeSingleEntry(view: View, { type, actor, deliveryId, payload }: AuditEvent, receiver?: Receiver): Html {
+function describeSingleEntry(
+  view: View,
+  { type, actor, deliveryId, payload }: AuditEvent,
+  receiver?: Receiver,
+  delivery?: DeliverySummary,
+): Html {
   if (['events_replayed', 'replay_stopped', 'handler_unsubscribed'].includes(type)) {
     return describeHandlerEntry(view, type, Object(payload));
   }
@@ -158,7 +179,8 @@ function describeSingleEntry(view: View, { type, actor, deliveryId, payload }: A
     type === 'delivery_cancelled' && actor === 'tenant' ? 'Skipped a delivery' : (auditEventTexts[type] ?? type);
   if (deliveryId) {
     const owner = receiver && `of ${hasHandlers(receiver.channel) ? 'a handler' : receiver.channel}`;
-    return html`${link(view, messageHref(deliveryId), actionText)} <span class="dim">${owner}</span>`;
+    const what = delivery ? describeDelivery(delivery) : html`<span class="dim">${owner}</span>`;
+    return html`${link(view, messageHref(deliveryId), actionText)} ${what}`;
   }
   if (!receiver) return html`${actionText}`;
   if (receiver.channel === everyChannel) return html`${actionText} everything`;

@@ -4,6 +4,7 @@ import {
   type DeliveryConditions,
   type DeliveryPage,
   listStart,
+  selectsHandlers,
   type StateCounts,
 } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
@@ -16,6 +17,7 @@ import { listTabs, tabName } from './list-tabs';
 import { isSelectable, type MessageRow, messageTable, deliveryRow, subjectHint } from './message-table';
 import type { Hindrances } from './message-words';
 import { operationsView, refreshIntervalMs, type ShownOperation } from './operation-view';
+import { unnamedReceiversNote } from './receivers-page';
 
 /** The data of the page that lists deliveries. */
 export interface MessagesFacts {
@@ -56,7 +58,7 @@ export function messagesPage(view: View, facts: MessagesFacts): PageContent {
           ${listTabs(view, conditions, counts, count)} ${filterForm(view, { values: filterValues(view, facts.entered), channels })} ${filterChips(view, facts)}
         </div>
         <a class="new" href="" data-new hidden></a>`,
-      page.deliveries.length > 0 ? selectableTable(view, facts, rows) : emptyListView(facts),
+      page.deliveries.length > 0 ? selectableTable(view, facts, rows) : emptyListView(view, facts),
       subjectHint(rows),
       paginationFooter(view, facts),
     )}`,
@@ -68,8 +70,10 @@ const activeFilterNames = (conditions: DeliveryConditions): (keyof DeliveryCondi
   (Object.keys(conditions) as (keyof DeliveryConditions)[]).filter((name) => name !== 'status' && name !== 'state');
 
 /** Explains why a page of the list has no deliveries. */
-function emptyListView({ conditions, page }: MessagesFacts): Html {
+function emptyListView({ isCommand }: View, { conditions, page }: MessagesFacts): Html {
   if (page.next !== undefined) return emptyState('No match so far', 'Older deliveries have not been searched yet.');
+  if (isCommand && conditions.lane && !selectsHandlers(conditions))
+    return emptyState('Nothing matches', unnamedReceiversNote);
   if (activeFilterNames(conditions).length > 0) return emptyState('Nothing matches', 'Remove a filter to see more.');
   return emptyState('Nothing here', 'Deliveries are listed until clean-up deletes them.');
 }

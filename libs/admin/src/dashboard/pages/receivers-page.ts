@@ -19,6 +19,10 @@ export interface ReceiversFacts {
 /** The largest `limit` that `DeliveryOperations.receivers` accepts. */
 export const maxListedReceivers = 1_000;
 
+/** Explains why the dashboard of the command shows and finds some receivers only by their ids. */
+export const unnamedReceiversNote =
+  'This dashboard doesn’t have the application’s code, so it shows and finds the receivers of its own channels only by id.';
+
 /** Renders the page that lists all receivers, or those that fail. */
 export function receiversPage(
   view: View,
@@ -62,6 +66,7 @@ export function receiversPage(
         isFailing
           ? 'Those with a warning come first, then the newest outages.'
           : 'Those with a warning come first, then the newest outages, then the latest attempts.',
+        view.isCommand && receivers.some(({ name, lane }) => name === lane) && unnamedReceiversNote,
         receivers.length < all.length && html`Handlers have ${link(view, handlersPath, 'their own page')}.`,
       ],
       isLive: true,

@@ -10,6 +10,7 @@ import { card, heading, html, type Html } from '../../../../pages/src';
 import { handlerHref, handlersPath, replayHref } from '../view/links';
 import { form, hiddenInputs, link, livePart, type PageContent, type View } from '../view/view';
 import { bidiIsolated } from '../view/text';
+import { refusalNotice } from './refusal-notice';
 import { spreadChoices } from './situation-view';
 
 /** A replay that has been previewed but not begun. */
@@ -35,6 +36,8 @@ const fieldLabels = new Map([
   ['subject', 'Subject'],
 ]);
 
+const againLabel = 'Also events that the handler already got';
+
 export const isRunning = ({ status }: Replay): boolean => status === 'running';
 
 /** Renders the form for a replay, its preview, and the latest replays of the handler. */
@@ -52,7 +55,7 @@ export function replayPage(view: View, facts: ReplayFacts): PageContent {
       title: bidiIsolated(title),
       details: ['Gives the handler stored events, oldest first. Leave the fields empty for all that it never got.'],
     })}
-    ${error && html`<p class="notice bad" id="refused" role="alert">${fieldLabels.get(error.path) ?? error.path.slice(0, 100)} ${error.rule}.</p>`}
+    ${error && refusalNotice(view, error, fieldLabels)}
     ${planned ? previewCard(viewWithoutPreview, planned) : replaysView(viewWithoutPreview, replays)} ${card({ title: 'Events' }, requestForm(view, facts))}`,
   };
 }
@@ -69,7 +72,7 @@ function requestForm(view: View, { handler, values, error }: ReplayFacts): Html 
   return html`<form class="replay" action="${view.root}replay">
     ${hiddenInputs({ handler: handler.name, channel: handler.channel })}
     ${[...fieldLabels].map(([name, label]) => field(name, label))}
-    <label class="check"><input type="checkbox" name="again" value="true" ${values.again === 'true' && html`checked`} /> Also events that the handler already got</label>
+    <label class="check"><input type="checkbox" name="again" value="true" ${values.again === 'true' && html`checked`} /> ${againLabel}</label>
     <button name="preview" value="true">Preview</button>
   </form>`;
 }
@@ -77,6 +80,7 @@ function requestForm(view: View, { handler, values, error }: ReplayFacts): Html 
 /** Renders what a replay would do, with the buttons that start it. */
 function previewCard(view: View, { request, preview }: PreviewedReplay): Html {
   const fields = { ...request, until: preview.until, again: String(request.again ?? false) };
+  const inWordsOfForm = (text: string): string => view.clock.withLocalTimes(text).replace('"again"', `“${againLabel}”`);
   const buttons = spreadChoices
     .filter(({ value }) => value === '' || !preview.capped)
     .map(({ value, label }) => html`<button name="over" value="${value}">Replay ${label.toLowerCase()}</button>`);
@@ -84,7 +88,7 @@ function previewCard(view: View, { request, preview }: PreviewedReplay): Html {
     { title: 'Preview' },
     html`<div class="preview">
       <p role="status">${previewText(preview)}</p>
-      ${preview.warnings.map((warning) => html`<p class="notice warn">${warning}</p>`)}
+      ${preview.warnings.map((warning) => html`<p class="notice warn">${inWordsOfForm(warning)}</p>`)}
       ${(preview.count > 0 || preview.capped) && form(view, 'begin-replay', fields, html`<div class="buttons">${buttons}</div>`)}
     </div>`,
   );

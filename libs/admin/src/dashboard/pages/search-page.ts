@@ -1,11 +1,19 @@
-import { card, heading, html, type Html, table } from '../../../../pages/src';
-import { storyDeliveries, type SearchHit, searchLimit, type Story } from '../../../../operations/src';
+import { card, heading, html, type Html, type HtmlValue, table } from '../../../../pages/src';
+import {
+  matchedNameText,
+  otherSubjects,
+  storyDeliveries,
+  type SearchHit,
+  searchLimit,
+  type Story,
+} from '../../../../operations/src';
 import { hasHandlers, isAddressSubject, queuedEmailType } from '../../../../queue/src';
 import { messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
 import { emptyState, link, type PageContent, type View } from '../view/view';
 import { bidiIsolated, deliveriesText } from '../view/text';
 import { type MessageRow, messageTable, messageRows } from './message-table';
 import type { Hindrances } from './message-words';
+import { unnamedReceiversNote } from './receivers-page';
 import { storySummary, storyView } from './story-view';
 
 type MessageHit = Extract<SearchHit, { kind: 'message' }>;
@@ -21,8 +29,13 @@ export interface SearchFacts {
   readonly story: Story | undefined;
   /** The search results that the story doesn't show. */
   readonly hits: readonly SearchHit[];
+  /** The subjects that the text may mean, the most likely first. */
+  readonly subjects: readonly string[];
   readonly hindrances: Hindrances;
 }
+
+/** The maximum number of subjects that a search suggests. */
+const maxSuggestions = 5;
 
 const hitKindLabels: Readonly<Record<OtherHit['kind'], string>> = {
   delivery: 'Delivery',
@@ -84,7 +97,7 @@ const hasPending = (story: Story): boolean =>
 
 /** Renders search results: a story (timeline), messages with their state at each receiver, and all other matches. */
 export function searchPage(view: View, facts: SearchFacts): PageContent {
-  const { text, customer, story, hits, hindrances } = facts;
+  const { text, customer, story, hits, subjects, hindrances } = facts;
   const messages = hits.filter((hit) => hit.kind === 'message');
   const others = hits.filter((hit) => hit.kind !== 'message');
   const parts = [
@@ -98,7 +111,7 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
       title: addressTitle ?? `The story of ${text}`,
       refresh: hasPending(story) ? 5_000 : 0,
       main: html`${heading({ title, details: [storySummary(story, hindrances)], isLive: true })}
-      ${storyView(view, story, hindrances)} ${parts.toReversed()}`,
+      ${matchNotice(view, story, subjects)} ${storyView(view, story, hindrances)} ${parts.toReversed()}`,
     };
   }
   // The receivers of a customer are a better start than its latest messages.
@@ -114,15 +127,32 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
         hits.length === 0 && unsearchedNote(view, text),
       ],
     })}
+    ${subjects.length > 0 && html`<p class="notice info">Did you mean ${subjectLinks(view, subjects)}?</p>`}
     ${hits.length === 0 ? card({ isFlush: true }, view.hasOnlyHandlers ? handlerSearchTips : searchTips) : results}`,
   };
 }
 
-/** Says what a search without results has left out, if the text may be an email address or a host. */
-function unsearchedNote({ isCommand, canSeePayload }: View, text: string): string | undefined {
+/** Renders links to the stories of subjects, as alternatives in a sentence. */
+const subjectLinks = (view: View, subjects: readonly string[]): HtmlValue =>
+  subjects
+    .slice(0, maxSuggestions)
+    .map((q, nth) => html`${nth > 0 && ' or '}${link(view, withQuery('search', { q }), html`<bdi>${q}</bdi>`)}`);
+
+/** Says that a story (timeline) was found by a key or an account, and links to the subjects that it may be a part of. */
+function matchNotice(view: View, story: Story, suggested: readonly string[]): HtmlValue {
+  const matchedText = matchedNameText(story);
+  const subjects = suggested.length > 0 ? suggested : otherSubjects(story);
+  const advice = subjects.length > 0 && html` See the story of ${subjectLinks(view, subjects)}.`;
+  const isWorthSaying = subjects.length > 0 || story.matched === 'ordering_key';
+  return matchedText && isWorthSaying && html`<p class="notice info">${bidiIsolated(matchedText)}${advice}</p>`;
+}
+
+/** Says what a search without results has left out. */
+function unsearchedNote({ isCommand, canSeePayload, hasOnlyHandlers }: View, text: string): string | undefined {
   if (isCommand && /[@.]/.test(text)) {
     return 'This dashboard doesn’t have the application’s keys, so it can’t find queued emails by address, or endpoints by host.';
   }
+  if (isCommand && !hasOnlyHandlers) return unnamedReceiversNote;
   if (!text.includes('@')) return undefined;
   return canSeePayload
     ? 'A queued email is found only by its first recipient, and not by a further one in to, cc or bcc.'

@@ -93,6 +93,13 @@ export class Clock {
     ).map((part) => (typeof part === 'string' ? bidiIsolated(part) : part));
   }
 
+  /** Rewrites the times in a text for programs, which has them in the ISO format, in the user's time zone. */
+  withLocalTimes(text: string): string {
+    return text.replaceAll(/(?<= )\d{4}-\d\d-\d\dT[\d:]{8}\.\d{3}Z/g, (time) =>
+      Number.isNaN(Date.parse(time)) ? time : this.text(new Date(time)),
+    );
+  }
+
   /** Formats a sentence and its dates as plain text, for example for the title of a page. */
   plainSentence(parts: Sentence): string {
     return this.formatParts(parts, (at, referenceDate) => this.text(at, referenceDate)).join('');

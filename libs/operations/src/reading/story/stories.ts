@@ -56,6 +56,7 @@ export class Stories {
       if (!places) continue;
       return {
         text: storedName(spelling),
+        ...(places.matched && { matched: places.matched }),
         entries: await this.readEntries(places),
         next: places.next,
         isCut: places.isCut,

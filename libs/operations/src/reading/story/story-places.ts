@@ -4,6 +4,7 @@ import { parseUuid } from '../../../../options/src';
 import { digestOf, OwnDatabase, Queue, storedName } from '../../../../queue/src';
 import { type ChannelMessage, firstDeliveryId } from '../describe/descriptions';
 import { matchedField, MessageSearch } from '../search/message-search';
+import type { Story } from './story';
 import { nodeByIdSql, causesSql, consequencesSql, nodesByNameSql, deliveryNodesSql } from './story.sql';
 
 /** The number of events and messages with the searched name on a page of a story (timeline). */
@@ -22,6 +23,14 @@ export interface StoryNode {
   readonly delivery_id: string;
 }
 
+/** A node that has the searched text as a name of this kind. */
+interface NamedNode extends StoryNode {
+  readonly kind: Story['matched'];
+}
+
+/** The kinds of names, beginning with those whose story is most complete. */
+const nameKinds = ['subject', 'id', 'account', 'message_id', 'key', 'ordering_key'] as const;
+
 /** The events, deliveries and messages that make up one page of a story (timeline). */
 export interface StoryNodes {
   /** The nodes with the searched name, and the events that their handlers have recorded. */
@@ -29,6 +38,7 @@ export interface StoryNodes {
   readonly causes: readonly StoryNode[];
   /** The messages that channels have found with their own search. Their deliveries may have been deleted. */
   readonly messages: readonly ChannelMessage[];
+  readonly matched: Story['matched'];
   readonly next: string | null;
   readonly isCut: boolean;
 }
@@ -59,9 +69,10 @@ export class StoryPlaces {
     if (oldestOfPage === undefined) return undefined;
     const messages = published.filter((message) => page.has(firstDeliveryId(message)));
     const hasMore = newest.length > pageSize || named.length >= maxNameMatches;
+    const kinds = [...named.map(({ kind }) => kind), ...published.map((message) => matchedField(message, text))];
     const { schema } = this.queue;
     return this.database.read(async (run) => {
-      const seeds = named.filter(({ event_id }) => page.has(event_id));
+      const seeds: StoryNode[] = named.filter(({ event_id }) => page.has(event_id));
       // Only its first delivery has the event with which a message was published.
       if (messages.length > 0) {
         seeds.push(...(await run<StoryNode>(deliveryNodesSql(schema), [messages.map(firstDeliveryId)])));
@@ -73,6 +84,7 @@ export class StoryPlaces {
         found: [...seeds, ...consequences.slice(0, maxConsequences)],
         causes: await run<StoryNode>(causesSql(schema), [events]),
         messages,
+        matched: nameKinds.find((kind) => kinds.includes(kind)),
         next: hasMore ? oldestOfPage : null,
         isCut: consequences.length > maxConsequences || named.length >= maxNameMatches,
       };
@@ -80,16 +92,16 @@ export class StoryPlaces {
   }
 
   /** Finds the events and deliveries that have the text as an indexed name or as their id. */
-  private async findByName(text: string, before: string): Promise<StoryNode[]> {
+  private async findByName(text: string, before: string): Promise<NamedNode[]> {
     const { schema } = this.queue;
     const id = parseUuid(text);
     return this.database.read(async (run) => {
-      const byName: StoryNode[] = await run(nodesByNameSql(maxNameMatches), {
+      const byName: NamedNode[] = await run(nodesByNameSql(maxNameMatches), {
         name: storedName(text),
         digest: digestOf(text),
         before,
       });
-      const byId = id === undefined ? [] : await run<StoryNode>(nodeByIdSql(schema), [id, before]);
+      const byId = id === undefined ? [] : await run<NamedNode>(nodeByIdSql(schema), [id, before]);
       return [...byName, ...byId];
     });
   }

@@ -123,6 +123,26 @@ export const repeatLabel = (firstDeliveryId: string | null): string =>
 /** The notice on a page of a story (timeline) that leaves out entries or deliveries. */
 export const truncatedStoryNotice = 'This story is too large to show all of it.';
 
+/** The words for the kinds of names whose story may be only a part of a subject's. */
+const partialNameTexts: Partial<Record<NonNullable<Story['matched']>, string>> = {
+  account: 'the account of an email',
+  message_id: 'the id of a received message',
+  key: 'the idempotency key of a message',
+  ordering_key: 'an ordering key',
+};
+
+/** Says what the text of a story (timeline) is, unless it is a subject or an id. */
+export function matchedNameText({ text, matched }: Story): string | undefined {
+  const kind = matched && partialNameTexts[matched];
+  return kind && `“${text}” is ${kind}, so this story may lack other deliveries of its subject.`;
+}
+
+/** Returns the subjects of a story's (timeline's) entries, except the one that it is named after. */
+export const otherSubjects = ({ text, entries }: Story): string[] =>
+  [...new Set(entries.flatMap(({ subject }) => subject ?? []))].filter(
+    (subject) => subject !== text && !isAddressSubject(subject),
+  );
+
 /** Returns all deliveries that a page of a story (timeline) lists. */
 export const storyDeliveries = ({ entries }: Story): MessageDelivery[] =>
   entries.flatMap(({ deliveries }) => deliveries);

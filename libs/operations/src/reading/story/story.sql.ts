@@ -24,7 +24,7 @@ import type { StoryEntry } from './story';
 export const nodesByNameSql = (limit: number): NamedSql<'name' | 'digest' | 'before'> =>
   new NamedSql(['name', 'digest', 'before'], (schema) => {
     const newest = (where: string): string => `(
-  SELECT s.event_id, s.delivery_id FROM ${schema}.delivery_subjects s
+  SELECT s.event_id, s.delivery_id, s.kind FROM ${schema}.delivery_subjects s
    WHERE ${where} AND s.event_id < $before::uuid ORDER BY s.event_id DESC LIMIT ${limit})`;
     return `${newest('s.name = $name')}
           UNION ALL ${newest(`s.name = $digest AND s.kind = 'ordering_key'`)}
@@ -37,9 +37,9 @@ export const nodesByNameSql = (limit: number): NamedSql<'name' | 'digest' | 'bef
  * $1 id · $2 before this event id
  */
 export const nodeByIdSql = (schema: string): string => `
-SELECT d.event_id, d.id AS delivery_id FROM ${schema}.deliveries d WHERE d.id = $1 AND d.event_id < $2::uuid
+SELECT d.event_id, d.id AS delivery_id, 'id' AS kind FROM ${schema}.deliveries d WHERE d.id = $1 AND d.event_id < $2::uuid
  UNION ALL
-SELECT e.id, '${wholeEvent}' FROM ${schema}.events e WHERE e.id = $1 AND e.id < $2::uuid AND NOT e.audit`;
+SELECT e.id, '${wholeEvent}', 'id' FROM ${schema}.events e WHERE e.id = $1 AND e.id < $2::uuid AND NOT e.audit`;
 
 /** Selects the story node of each delivery: its id with that of its event. $1 ids of deliveries */
 export const deliveryNodesSql = (schema: string): string =>

@@ -5,6 +5,12 @@ import type { MessageDelivery } from '../../core/messages';
 export interface Story {
   /** The searched text, in the spelling that was found. */
   readonly text: string;
+  /**
+   * What the text is: a subject, the id of an event, a delivery or a message, the account of an email, the sender's id
+   * of a received message, the idempotency key of a published one, or an ordering key. If it is several of these, this
+   * is the first. Missing if nothing was found.
+   */
+  readonly matched?: 'subject' | 'id' | 'account' | 'message_id' | 'key' | 'ordering_key';
   /** Oldest first. Empty if nothing was found. */
   readonly entries: readonly StoryEntry[];
   /** Pass it as `after` to get older entries; null on the last page. */

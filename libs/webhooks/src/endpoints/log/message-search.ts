@@ -71,11 +71,11 @@ export async function findMessages(
 /** How many of a tenant's newest messages are searched for a part of a subject or key, which no index serves. */
 const maxMessagesForSuggestion = 1_000;
 
-/** Selects the newest subject or key of a tenant that contains a text, in any case. $1 tenant · $2 text */
-export const containingNameSql = (schema: string): string => `
+/** Selects a tenant's recent subjects and keys that contain a text, subjects first. $1 tenant · $2 text in lower case */
+export const containingNamesSql = (schema: string): string => `
 SELECT name
-  FROM (SELECT m.subject, m.key FROM ${schema}.webhook_messages m
+  FROM (SELECT m.id, m.subject, m.key FROM ${schema}.webhook_messages m
          WHERE m.tenant = $1 ORDER BY m.id DESC LIMIT ${maxMessagesForSuggestion}) m
- CROSS JOIN LATERAL (VALUES (m.subject), (m.key)) AS names (name)
- WHERE strpos(lower(name), lower($2 COLLATE "C")) > 0
- LIMIT 1`;
+ CROSS JOIN LATERAL (VALUES (m.subject, 1), (m.key, 2)) AS names (name, rank)
+ WHERE strpos(lower(name COLLATE "default"), $2) > 0
+ ORDER BY rank, m.id DESC`;

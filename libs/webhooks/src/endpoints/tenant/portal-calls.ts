@@ -1,11 +1,12 @@
 import { MAX, NIL } from 'uuid';
+import { distinctivePart, findSimilarNames } from '../../../../operations/src';
 import { messageIdOf } from '../../core/sign/values';
 import { toEndpointView } from '../endpoint/endpoint-store';
 import type { Repeatable, WebhookEndpoint } from '../endpoint/endpoint-views';
 import { countUnsubscribed } from '../endpoint/unsubscribed-messages';
 import { messagesAsCsv, messagesPerChunk } from '../log/message-csv';
 import { decodeCursor } from '../log/message-log';
-import { containingNameSql } from '../log/message-search';
+import { containingNamesSql } from '../log/message-search';
 import { messagesPerPage, type MessageSummary, type WebhookPage } from '../message/message-views';
 import { type MissedCount, type MissedFilter, readAllMissed, readMissed } from './missed-messages';
 import { recoverEndpoint } from './recover-endpoint';
@@ -98,13 +99,16 @@ export class PortalCalls {
     });
   }
 
-  /** Returns a subject or a key of a recent message that contains a text, such as `ord_9002` for `9002`. */
-  async findNameContaining(text: string): Promise<string | undefined> {
+  /** Returns the subjects and keys of recent messages that a text may mean, such as `ord_9002` for `#9002`. */
+  async suggestNames(text: string): Promise<string[]> {
     const { tenant, parts } = this.scope;
     const { database, schema } = parts.tables;
-    const [row] = await this.scope.runExclusive(() =>
-      database.rows<{ name: string }>(containingNameSql(schema), [tenant, text]),
+    const rows = await this.scope.runExclusive(() =>
+      database.rows<{ name: string }>(containingNamesSql(schema), [tenant, distinctivePart(text)]),
     );
-    return row?.name;
+    return findSimilarNames(
+      text,
+      rows.map(({ name }) => name),
+    );
   }
 }
