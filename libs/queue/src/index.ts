@@ -43,6 +43,8 @@ export {
   isHandlerChannelSql,
   isIncoming,
   isLatestOnly,
+  isReplacedTick,
+  isReplacedTickSql,
   isOfHandler,
   isTenantOfHandler,
   parseReactionType,

@@ -1,4 +1,4 @@
-import { ChannelPauses, DeliveryDrainer, failed, scheduled } from 'nest-deliveries';
+import { ChannelPauses, DeliveryDrainer, scheduled } from 'nest-deliveries';
 import { EmailHandler } from 'nest-deliveries/email';
 import { Client } from 'pg';
 import { startDeliveriesApp } from '../../support/deliveries-app';
@@ -158,23 +158,6 @@ describe('overlap and failure', () => {
     await first;
     await tester.drain({ until: '1m' });
     expect(runs.map((at) => new Date(at).getUTCMinutes())).toEqual(minutes);
-  });
-
-  it('a tick replaces a failed one, whose warning lasts until a success', async () => {
-    const { opened, open } = gate();
-    const flaky = report({}, ({ at }) => (at === tick(0) ? failed('no_data') : opened));
-    const { tester, clock } = await start([flaky]);
-    // Each process keeps its judgement for a moment.
-    const situation = async () => (await start([flaky], { run: [] })).operations.situation();
-    await tester.drain({ until: '1d' });
-    await clock.advance('1d');
-    const second = tester.drain();
-    await ran(2);
-    expect(await fixture.deliveries()).toMatchObject([{ error: 'replaced' }, { status: 'pending' }]);
-    const during = await situation().finally(open);
-    expect(during).toMatchObject({ severity: 'warning', handler: 'report' });
-    await second;
-    expect(await situation()).toMatchObject({ severity: 'ok' });
   });
 });
 

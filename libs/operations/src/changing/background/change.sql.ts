@@ -1,6 +1,7 @@
 import {
   cancelLocked,
   dedupeKeyTakenBySql,
+  isReplacedTickSql,
   lockByIds,
   restartAgeBehindSql,
   retryLocked,
@@ -46,7 +47,7 @@ export const isChangeableSql = (kind: OperationKind, asOf: string): string =>
   ({
     retry: retryable(asOf),
     restore: `(d.status = 'cancelled' AND d.ordering_key IS NULL AND d.settled_at <= ${asOf}
-               AND ${dedupeKeyTakenBySql} IS NULL)`,
+               AND ${dedupeKeyTakenBySql} IS NULL AND NOT ${isReplacedTickSql})`,
     send: `(d.status = 'pending' AND d.created_at <= ${asOf})`,
     cancel: cancellable(asOf),
   })[kind].replaceAll('d.status', `(d.status || '')`);

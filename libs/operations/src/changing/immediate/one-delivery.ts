@@ -40,7 +40,7 @@ const changeOneDeliverySql = (
   more = '',
 ): string => `
 WITH target AS MATERIALIZED (
-  SELECT ${lockedColumns}, d.deadline, d.dedupe_key, d.dedupe_digest
+  SELECT ${lockedColumns}, d.destination, d.deadline, d.dedupe_key, d.dedupe_digest
     FROM ${schema}.deliveries d WHERE d.id = $id FOR UPDATE
 ), judged AS MATERIALIZED (
   SELECT d.*, ${refusal} AS refusal FROM target d
@@ -197,6 +197,7 @@ const refusalMessages = {
     'It has an ordering key, and later deliveries may already have been sent. Record it again if it is still needed.',
   cancelled_for_good: 'Its channel is unknown or has revivesCancelled: false. Record it again instead.',
   key_taken: 'A newer delivery has taken its dedupeKey, and runs instead. Record it again if it is still needed.',
+  replaced_tick: 'A newer tick has replaced it. To run the handler again, use "npx nest-deliveries run-now".',
   past_deadline: 'Its deadline has passed. Record it again with a later one.',
 } as const;
 

@@ -1,4 +1,5 @@
-import { isLatestOnly, replacedByPrefix, replacedError } from '../../core/delivery/handler-rows';
+import { isLatestOnly, isTickSql, replacedByPrefix, replacedError } from '../../core/delivery/handler-rows';
+import { shutdownKind } from '../../core/delivery/outcome';
 import { byId, unfinished, unleased } from '../../core/delivery/row';
 
 /** SQL that follows FROM: the unfinished deliveries `o` before (`<`) or after (`>`) `d` in its ordering key. */
@@ -22,10 +23,21 @@ export const replacedBySql = (schema: string): string => `CASE
     SELECT substring(a.error FROM '^${replacedByPrefix}(.*)') FROM ${schema}.delivery_attempts a
      WHERE a.delivery_id = d.id AND a.number = d.attempts + 1) END`;
 
+/** SQL for the error of the last failed attempt of the unleased delivery `o`, or null if it has had none. */
+const lastFailureSql = (schema: string): string => `CASE
+    WHEN o.status = 'failed' THEN o.last_error
+    WHEN o.claim_token IS NOT NULL THEN 'crashed'
+    ELSE (SELECT a.error FROM ${schema}.delivery_attempts a
+           WHERE a.delivery_id = o.id AND a.outcome IN ('retried', 'failed', 'crashed') AND a.error <> '${shutdownKind}'
+           ORDER BY a.number DESC LIMIT 1) END`;
+
 /**
  * Common table expressions that end the older deliveries of `latestOnly` keys as skipped, and list them as `outdated`.
  * They leave those that are running or locked. An attempt whose lease has expired loses its token, so a transactional
  * handler can no longer commit.
+ *
+ * A tick that has had a failed attempt ends as failed instead, because the next tick doesn't do its work. It leaves its
+ * key, so that it blocks nothing and isn't replaced again.
  *
  * @param newest a query for `id`, `channel`, `ordering_key` and `ordinal` of one delivery per key
  * @param olderCondition a further condition on the older delivery `o`
@@ -36,14 +48,22 @@ export const replaceOlderSql = (
   limit: number | 'ALL',
   olderCondition = 'true',
 ): string => `outdated AS MATERIALIZED (
-  SELECT o.*, newest.id AS newest FROM (${newest}) newest CROSS JOIN LATERAL (
-    SELECT o.id, o.attempts, o.claim_token, o.lease_expires_at FROM ${keySiblingsSql(schema, '<', 'newest')}
+  SELECT o.id, o.attempts, o.claim_token, o.lease_expires_at, newest.id AS newest,
+         CASE WHEN ${isTickSql('o')} THEN ${lastFailureSql(schema)} END AS tick_error
+    FROM (${newest}) newest CROSS JOIN LATERAL (
+    SELECT o.id, o.attempts, o.claim_token, o.lease_expires_at, o.channel, o.destination, o.status, o.last_error
+      FROM ${keySiblingsSql(schema, '<', 'newest')}
        AND NOT o.blocks_key AND ${unleased('o')} AND ${olderCondition}
      ORDER BY o.ordinal FOR UPDATE SKIP LOCKED) o
    LIMIT ${limit}
 ), replaced AS (
   UPDATE ${schema}.deliveries d
-     SET status = 'succeeded', last_error = '${replacedError}', settled_at = clock_timestamp(),
+     SET status = CASE WHEN tick_error IS NULL THEN 'succeeded' ELSE 'failed' END,
+         last_error = coalesce(tick_error, '${replacedError}'),
+         settled_at = CASE WHEN tick_error IS NOT NULL AND d.status = 'failed' THEN d.settled_at ELSE clock_timestamp() END,
+         ordering_key = CASE WHEN tick_error IS NULL THEN d.ordering_key END,
+         ordinal = CASE WHEN tick_error IS NULL THEN d.ordinal END,
+         deadline = CASE WHEN tick_error IS NULL THEN d.deadline ELSE clock_timestamp() END,
          claim_token = NULL, lease_expires_at = NULL, planned_at = NULL,
          crashes = d.crashes + (d.claim_token IS NOT NULL)::integer
     FROM outdated WHERE ${byId('d', 'outdated.id')}

@@ -211,6 +211,30 @@ export const isLatestOnly = (alias: string): string =>
   `coalesce(starts_with(${alias}.ordering_key, '${latestOnlyPrefix}')
             AND ${isHandlerChannelSql(`${alias}.channel`)}, false)`;
 
+// Ticks
+
+/** The fields that show whether a delivery is a tick of a schedule. */
+type TickFields = { readonly channel: string; readonly destination: string | null };
+
+/** Whether a delivery is a prepared tick of a schedule. */
+export const isTick = ({ channel, destination }: TickFields): boolean =>
+  handlerChannels.includes(channel) && destination === scheduleDestination(handlerNameOf(destination ?? ''));
+
+/** SQL condition: the delivery is a prepared tick, like {@link isTick}. */
+export const isTickSql = (alias: string): string =>
+  `(${alias}.destination = ${scheduleDestinationSql(handlerNameSql(`${alias}.destination`))}
+    AND ${isHandlerChannelSql(`${alias}.channel`)})`;
+
+/**
+ * Whether a newer tick has replaced this one after a failed attempt. The time of that is its deadline, which no other
+ * tick has, and with which the processes of every release refuse a retry.
+ */
+export const isReplacedTick = (delivery: TickFields & { readonly deadline: Date | null }): boolean =>
+  delivery.deadline !== null && isTick(delivery);
+
+/** SQL condition: the delivery `d` is such a tick, like {@link isReplacedTick}. */
+export const isReplacedTickSql = `(d.deadline IS NOT NULL AND ${isTickSql('d')})`;
+
 // Dedupe keys
 
 /** Returns the column `dedupe_key` for a handler's key. It contains the handler's name, as an ordering key does. */

@@ -88,6 +88,7 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'closed_handlers',
     'drop_ended_streaks',
     'failure_streaks',
+    'give_up_streak',
     'hashed_recipient',
     'is_paced',
     'is_waitlisted',

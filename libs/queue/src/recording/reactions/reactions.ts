@@ -1,5 +1,5 @@
 // A new statement that sets the status `failed` for handlers must call `Reactions` in its transaction, as the settler
-// and the preparation do.
+// and the preparation do. Only a replaced tick gets its reaction later; see `failed-ticks.ts`.
 //
 // Only a success with a receipt causes `emailSent`. The email library attaches the receipt to the outcome of a
 // transport's acceptance, and its channel notes it on the claim, because the queue rebuilds every outcome. The settler

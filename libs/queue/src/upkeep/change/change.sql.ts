@@ -4,7 +4,7 @@ import { interruptedAttemptStart } from '../../core/delivery/claim-token';
 import { byId, unfinished } from '../../core/delivery/row';
 import { endHolds } from '../../channels/pause/lane-holds.sql';
 import { plannedAt } from './send-now.sql';
-import { dedupeKeyTakenBySql, isLatestOnly } from '../../core/delivery/handler-rows';
+import { dedupeKeyTakenBySql, isLatestOnly, isReplacedTickSql } from '../../core/delivery/handler-rows';
 import { replaceOlderSql } from '../../channels/order/latest-only.sql';
 
 /*
@@ -77,6 +77,7 @@ export const abandonedSql = (schema: string, ids: string): string => `
  */
 export const retryRefusal = (revivable = 'ARRAY[d.channel]'): string => `
   CASE WHEN d.status NOT IN ('failed', 'cancelled') THEN 'not_ended_badly'
+       WHEN ${isReplacedTickSql} THEN 'replaced_tick'
        WHEN d.status = 'cancelled' AND d.ordering_key IS NOT NULL THEN 'cancelled_in_order'
        WHEN d.status = 'cancelled' AND d.channel <> ALL (${revivable}) THEN 'cancelled_for_good'
        WHEN ${dedupeKeyTakenBySql} IS NOT NULL THEN 'key_taken'

@@ -5,7 +5,9 @@ import { type StartLimit, tuning, untilExpiryMs } from '../../channels/registry/
 import { hasLatestOnlyKey, replacedError } from '../../core/delivery/handler-rows';
 import { failed, kindOfThrown, type Outcome, retry, skipped } from '../../core/delivery/outcome';
 import { type Claim, databaseNow } from '../../core/delivery/row';
+import type { Reactions } from '../../recording/reactions/reactions';
 import type { BacklogCheck } from '../../upkeep/incoming/backlog-check';
+import { reactToReplacedTick } from '../../upkeep/schedule/failed-ticks';
 import { type HandlerRates, handlerRate } from '../../channels/rates/handler-rates';
 import { maxLatenessMs } from '../../channels/rates/pacer';
 import { type HandlerSeats, handlerSeatLimit } from '../limits/handler-seats';
@@ -36,6 +38,7 @@ const missedPermitAfterMs = 20;
 export interface AdmissionParts {
   readonly handlers: KnownHandlers;
   readonly backlog: BacklogCheck;
+  readonly reactions: Reactions;
   readonly rates: HandlerRates;
   readonly seats: HandlerSeats;
 }
@@ -94,8 +97,12 @@ export class Admission {
     this.parts.seats.leave(first, returningOf(result));
   }
 
-  /** Ends the call of a `latestOnly` delivery that a newer one has replaced, or may replace. */
+  /**
+   * Ends the call of a `latestOnly` delivery that a newer one has replaced, or may replace. A tick first reports the
+   * one that it has replaced.
+   */
   private async checkLatestOnly(call: Call): Promise<CallResult | undefined> {
+    await reactToReplacedTick(this.parts.reactions, call.first.delivery);
     const verdict = await this.parts.backlog.judge(call.first, this.workingSince);
     if (typeof verdict === 'object') return { type: 'behindBacklog', wait: verdict };
     if (verdict === 'outdated') return { type: 'outdated' };
