@@ -7,7 +7,7 @@ import { queueImports } from '../../../support/channels/email-queue';
 import { Letters } from '../../../support/channels/letters';
 import { compileDeliveriesApp } from '../../../support/deliveries-app';
 import { handlerOf, orderPaid } from '../../../support/handlers/handlers';
-import { report } from '../../../support/handlers/named-applications';
+import { report, subscribe } from '../../../support/handlers/named-applications';
 import { runBin } from '../../../support/operators/commands';
 import { firstLine } from '../../../support/operators/first-line';
 import { until } from '../../../support/until';
@@ -39,10 +39,10 @@ describe("on production's tables, a process outside production", () => {
     expect({ reports: (await reports()).length, pauses: await pauses() }).toEqual({ reports: 1, pauses: [] });
   });
 
-  it('records with run: [], and neither drains, stores a schedule nor cleans up', async () => {
+  it('records with run: [], and neither drains, subscribes, stores a schedule nor cleans up', async () => {
     const production = await deploy([handlerOn('production')]);
     const nightly = handlerOf(scheduled('0 3 * * *', { timeZone: 'UTC' }), { name: 'nightly' });
-    const options = { ...laptop, run: [], paused: true, retention: { succeeded: '1m' } } as const;
+    const options = { ...laptop, ...subscribe, run: [], paused: true, retention: { succeeded: '1m' } } as const;
     const { module, recorder } = await deploy([handlerOn('laptop'), nightly], options);
     await recorder.emit(order);
     await fixture.reach(1);
@@ -54,6 +54,7 @@ describe("on production's tables, a process outside production", () => {
     await module.get(DeliveryCleaner).runOnce();
     expect(await fixture.rows()).toMatchObject([{ status: 'succeeded' }, { status: 'pending', attempts: 0 }]);
     expect([...(await database.query('TABLE deliveries.delivery_schedules')), ...(await pauses())]).toEqual([]);
+    expect(await database.query('SELECT FROM deliveries.delivery_handlers WHERE subscribed')).toEqual([]);
     expect(ran).toEqual(['production']);
   });
 

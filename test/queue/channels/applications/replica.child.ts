@@ -3,7 +3,14 @@ import { join } from 'node:path';
 import { Injectable, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { TypeOrmModule } from '@nestjs/typeorm';
-import { DeliveriesModule, deliveryEvent, DeliveryHandler, DeliveryRecorder } from 'nest-deliveries';
+import {
+  DeliveriesModule,
+  type DeliveriesOptions,
+  DeliveryDrainer,
+  deliveryEvent,
+  DeliveryHandler,
+  DeliveryRecorder,
+} from 'nest-deliveries';
 import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 
@@ -13,9 +20,12 @@ export interface ReplicaTask {
   readonly entry: string;
   readonly ownSchema: string;
   readonly sender: string;
+  readonly options?: Pick<DeliveriesOptions, 'migrate' | 'paused' | 'run' | 'workers'>;
+  /** Makes it a job that does this and exits at once. One that emits has no handlers. */
+  readonly job?: 'drain' | 'emit';
 }
 
-const { url, relayUrl, entry, ownSchema, sender } = JSON.parse(process.argv[2]!) as ReplicaTask;
+const { url, relayUrl, entry, ownSchema, sender, options, job } = JSON.parse(process.argv[2]!) as ReplicaTask;
 process.argv[1] = join(__dirname, `../../../../dist/${entry}.js`);
 const orderPaid = deliveryEvent<object>('order_paid');
 
@@ -27,22 +37,28 @@ class Crm {
   }
 }
 
+const emails = EmailModule.forRoot({
+  transport: nodemailerTransport(createTransport(relayUrl)),
+  from: sender,
+  encryptionKeys: `a:${Buffer.alloc(32, 1).toString('base64')}`,
+});
+
 @Module({
   imports: [
     TypeOrmModule.forRoot({ type: 'postgres', url, schema: ownSchema }),
-    DeliveriesModule.forRoot({ migrate: false }),
-    EmailModule.forRoot({
-      transport: nodemailerTransport(createTransport(relayUrl)),
-      from: sender,
-      encryptionKeys: `a:${Buffer.alloc(32, 1).toString('base64')}`,
-    }),
+    DeliveriesModule.forRoot(options),
+    ...(job === 'emit' ? [] : [emails]),
   ],
-  providers: [Crm],
+  providers: job === 'emit' ? [] : [Crm],
 })
 class ShopModule {}
 
 async function main(): Promise<void> {
   const app = await NestFactory.createApplicationContext(ShopModule, { logger: ['warn', 'error'] });
+  if (job) {
+    await (job === 'emit' ? app.get(DeliveryRecorder).emit(orderPaid({})) : app.get(DeliveryDrainer).drain());
+    process.exit();
+  }
   app.enableShutdownHooks();
   process.on('message', () => {
     void app.get(DeliveryRecorder).emit(orderPaid({}));

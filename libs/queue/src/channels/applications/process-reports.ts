@@ -489,7 +489,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
    */
   private buildReport(since: number, drains: boolean): object {
     const { application } = this;
-    const { options } = this.queue;
+    const { environment, options } = this.queue;
     const now = performance.now();
     const { channels } = this.workload();
     const handlers = this.handlers.local.flatMap(({ channel, name, sources, ...handler }) => {
@@ -502,7 +502,8 @@ export class ProcessReports implements BeforeApplicationShutdown {
         destination,
         name,
         type,
-        subscribed: type !== null && options.handlers?.subscribe === true,
+        // A laptop must leave no subscription on production's tables.
+        subscribed: type !== null && options.handlers?.subscribe === true && !environment.isBarred,
         runs: channels.includes(channel) && this.handlers.mayRun(channel, name),
         settings: {
           retention,
@@ -522,7 +523,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
           isBuiltInEvent,
           ...(type !== null && {
             subscribe: options.handlers?.subscribe ?? 'automatic',
-            isProduction: this.queue.environment.isProduction,
+            isProduction: environment.isProduction,
           }),
         },
       }));
@@ -535,7 +536,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
       host: hostname(),
       pid: process.pid,
       schema: getApplicationSchema(this.queue),
-      isProduction: this.queue.environment.isProduction,
+      isProduction: environment.isProduction,
       channels,
       handlers,
       // Times are sent as ages, because the clocks of process and database may differ.

@@ -140,9 +140,9 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Starts the workers of the channels in {@link channelsToStart}, after the check for a copied database. */
   private async startChannels(): Promise<void> {
     const { copyCheck } = this.parts.claimer;
-    if (this.queue.environment.isBarred) this.channelsToStart.clear();
-    const willSend = !this.areWorkersOff && [...this.channelsToStart].some(({ workers }) => workers > 0);
-    if (willSend && !copyCheck.isDone) {
+    const willSend = ({ workers }: Channel): boolean =>
+      workers > 0 && !this.areWorkersOff && !this.queue.environment.isBarred;
+    if ([...this.channelsToStart].some(willSend) && !copyCheck.isDone) {
       try {
         await copyCheck.run();
       } catch {
@@ -153,7 +153,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       }
     }
     for (const channel of this.channelsToStart) {
-      if (channel.workers > 0 && !this.areWorkersOff && !this.stopping) inOwnContext(() => this.startWorkers(channel));
+      if (willSend(channel) && !this.stopping) inOwnContext(() => this.startWorkers(channel));
     }
     this.channelsToStart.clear();
     await this.ticker.start(this.workers.channels);
