@@ -14,7 +14,7 @@ export function generateModule(): string {
     .toSorted()
     .map((file) => `  ${basename(file, '.sql')}: ${JSON.stringify(readFileSync(join(folder, file), 'utf8'))},\n`);
   const header = "// Written by `npm run schema` from the files in migrations/functions. Don't edit it.";
-  return `${header}\nexport const functionFiles = {\n${entries.join('\n')}};\n`;
+  return `${header}\nexport const functionFiles: Readonly<Record<string, string>> = {\n${entries.join('\n')}};\n`;
 }
 
 if (require.main === module) writeFileSync(generatedFile, generateModule());

@@ -1,5 +1,5 @@
 // Written by `npm run schema` from the files in migrations/functions. Don't edit it.
-export const functionFiles = {
+export const functionFiles: Readonly<Record<string, string>> = {
   announce_pause: "-- Delays a pause of handlers until no process relies on an earlier result of closed_handlers.\n--\n-- It takes the advisory lock that closed_handlers tries.\nCREATE OR REPLACE FUNCTION @schema@.announce_pause()\nRETURNS trigger\nLANGUAGE plpgsql SECURITY DEFINER\nSET search_path = pg_catalog, pg_temp\nAS $$\nBEGIN\n  IF current_setting('deliveries.pausing', true) IS DISTINCT FROM TG_RELID::text THEN\n    PERFORM pg_advisory_xact_lock(1684827251, '@schema@.delivery_pauses'::regclass::oid::integer);\n    PERFORM pg_sleep(0.1), set_config('deliveries.pausing', TG_RELID::text, true);\n  END IF;\n  RETURN NEW;\nEND $$;\n",
 
   caller: "-- The role that has called a SECURITY DEFINER function, in which current_user is the function's owner.\n--\n-- It has no SET clause, so that PostgreSQL inlines it.\nCREATE OR REPLACE FUNCTION @schema@.caller()\nRETURNS text\nLANGUAGE sql\nSTABLE\nAS $$ SELECT coalesce(nullif(pg_catalog.current_setting('role'), 'none'), session_user) $$;\n",

@@ -1,19 +1,23 @@
 // Installs the functions of migrations/functions.
 import { functionFiles } from './functions.generated';
 
-export type FunctionName = keyof typeof functionFiles;
+export const allFunctions: readonly string[] = Object.keys(functionFiles);
 
-export const allFunctions = Object.keys(functionFiles) as readonly FunctionName[];
+function fileOf(name: string): string {
+  const text = functionFiles[name];
+  if (text === undefined) throw new Error(`migrations/functions/${name}.sql is missing, or needs "npm run schema".`);
+  return text;
+}
 
 /** The first paragraph of a file's opening comment, which becomes the function's comment in the database. */
-const summaryOf = (name: FunctionName): string =>
-  /^(-- .*\n)*/.exec(functionFiles[name])![0].replaceAll(/^-- /gm, '').replaceAll('\n', ' ').trim();
+const summaryOf = (name: string): string =>
+  /^(-- .*\n)*/.exec(fileOf(name))![0].replaceAll(/^-- /gm, '').replaceAll('\n', ' ').trim();
 
 /**
  * Only its owner can replace a function, and an administrator owns those of an upgrade that they have run. PostgreSQL's
  * own error would name one function at a time.
  */
-const refuseOtherOwners = (quoted: string, names: readonly FunctionName[]): string =>
+const refuseOtherOwners = (quoted: string, names: readonly string[]): string =>
   `SELECT string_agg(format('ALTER FUNCTION ${quoted}.%I(%s) OWNER TO %I;', proname, oidvectortypes(proargtypes), current_user), ' ' ORDER BY proname)
   INTO transfers FROM pg_catalog.pg_proc
  WHERE oid = ANY (existing) AND proname = ANY ('{${names.join(',')}}') AND NOT pg_has_role(proowner, 'USAGE');
@@ -29,8 +33,8 @@ END IF;`;
  * `EXECUTE` by default, so that an upgrade needs no new grants. The exception is a trigger function that runs as its
  * owner, because a caller could attach it to a table of their own.
  */
-export function installFunctions(quoted: string, names: readonly FunctionName[]): string {
-  const definitions = names.map((name) => functionFiles[name].replaceAll('@schema@', quoted));
+export function installFunctions(quoted: string, names: readonly string[]): string {
+  const definitions = names.map((name) => fileOf(name).replaceAll('@schema@', quoted));
   const summaries = names.map((name) => `('${name}', $summary$${summaryOf(name)}$summary$)`);
   return `DO $functions$
 DECLARE

@@ -1,5 +1,3 @@
-import type { FunctionName } from './functions.sql';
-
 /** One migration of the libraries' schema. Released steps never change. */
 export interface MigrationStep {
   /** Consecutive, starting at 1. */
@@ -22,7 +20,7 @@ export interface MigrationStep {
    *
    * @internal
    */
-  readonly functions?: readonly FunctionName[];
+  readonly functions?: readonly string[];
   /** Returns the SQL statements, in order. `schema` is already quoted. */
   up(schema: string): readonly string[];
 }

@@ -1,4 +1,5 @@
 import { applyMigrations, currentVersion, type MigrationStep } from 'nest-deliveries/migrations';
+import { blocksWriters } from '../../migrations/deliveries/locks.sql';
 import { statementsOfStep } from '../../migrations/deliveries/plan';
 import { migrationSteps } from '../../migrations/deliveries/steps';
 import { lastRelease } from '../support/releases/checkout';
@@ -92,9 +93,18 @@ it.each(migrationSteps.slice(lastOfflineVersion).map((step) => [step.version, st
   },
 );
 
+// In a script, or after a migration of the application, all missing steps share one transaction, and keep their locks.
+const lastReleaseVersion = readFixture(lastRelease).rows.schema_migrations!.length;
+
+it('no step since the last release locks a table that recording uses', () => {
+  const used =
+    /^(events|deliveries|database_identity|queued_emails|delivery_(handlers|lanes|orderings|pauses|subjects)|webhook_(endpoints|messages))$/;
+  const blocking = migrationSteps.slice(lastReleaseVersion).filter((step) => blocksWriters(step.locks ?? {}));
+
+  expect(blocking.flatMap((step) => Object.keys(step.locks!)).filter((table) => used.test(table))).toEqual([]);
+});
+
 it('no conversion since the last release follows a lock that would make recording or sending wait for it', () => {
-  // With the application's own migrations, all missing steps share one transaction, and so keep their locks.
-  const lastReleaseVersion = readFixture(lastRelease).rows.schema_migrations!.length;
   const earlierSteps = migrationSteps.slice(lastReleaseVersion, conversions.at(-1));
   const locked = earlierSteps.flatMap((step) => Object.keys(step.locks ?? {}));
 
