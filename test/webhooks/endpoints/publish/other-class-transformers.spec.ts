@@ -39,16 +39,28 @@ it.each([
 });
 
 it('still refuses to store an instance that hides a field if the file with the metadata is missing', () => {
-  const { Exclude, Expose } = require('class-transformer') as typeof import('class-transformer');
+  const { Exclude, Expose, Transform } = require('class-transformer') as typeof import('class-transformer');
   class Person {
     @Expose({ name: 'first_name' }) firstName = 'Ada';
   }
   class User extends Person {
     @Exclude() passwordHash = 'hash';
   }
+  class Member extends User {
+    @Transform(({ value }: { value: Date }) => value.getTime()) joinedAt = new Date(0);
+  }
+  class Price {
+    locale = { format: (): never => failToLoad() };
+    toJSON(): string {
+      return '4.50';
+    }
+  }
   jest.doMock('class-transformer/cjs/storage', failToLoad);
   const { jsonText } = require('../../../../libs/queue/src/recording/record/check-draft') as typeof CheckDraft;
 
   expect(jsonText(new Person(), 'payload', 1_024, 'Event')).toBe('{"firstName":"Ada"}');
+  const price = Object.assign(new Price(), { constructor: Price });
+  expect(jsonText(price, 'payload', 1_024, 'Event')).toBe('"4.50"');
+  expect(() => jsonText(new Member(), 'payload', 1_024, 'Event')).toThrow('Member, which hides "passwordHash"');
   expect(() => jsonText(new User(), 'payload', 1_024, 'Event')).toThrow('User, which hides "passwordHash"');
 });

@@ -11,6 +11,10 @@ const queueErrorExplanations = new Map<string | null | undefined, string>([
   ],
   ['timeout', 'It does not finish within its sendTimeout. Find out what it waits for.'],
   [
+    'returned_after_timeout',
+    'It returns after its sendTimeout, so its work may be done. Check that before a retry, and raise sendTimeout.',
+  ],
+  [
     'crashed',
     'It crashed its process six times, and will do so again until it is fixed. Without app.enableShutdownHooks(), restarts count as crashes.',
   ],

@@ -106,10 +106,24 @@ function findHiddenFieldUnderType(type: Function, value: object, metadata: Metad
   return undefined;
 }
 
-/** Names a field that `instanceToPlain` neither keeps nor renames. Without the decorators' metadata, only that shows. */
+/**
+ * Names a field that `instanceToPlain` neither keeps nor renames. Without the decorators' metadata, only that shows. It
+ * asks about a stand-in with a marker in each field, because `instanceToPlain` calls the functions inside real values.
+ */
 function describeDroppedField(instance: object, { api }: Transformer): string | undefined {
-  const plain = api.instanceToPlain(instance, { enableCircularCheck: true });
-  const isRenamed = (value: unknown): boolean => Object.values(plain).some((shown) => isDeepStrictEqual(shown, value));
-  const dropped = Object.entries(instance).find(([key, value]) => !Object.hasOwn(plain, key) && !isRenamed(value));
-  return dropped && JSON.stringify(excerpt(dropped[0]));
+  const findDropped = (value: object): string | undefined => {
+    const plain = api.instanceToPlain(value, { enableCircularCheck: true });
+    const isRenamed = (member: unknown): boolean => Object.values(plain).some((one) => isDeepStrictEqual(one, member));
+    const dropped = Object.entries(value).find(([key, member]) => !(key in plain) && !isRenamed(member));
+    return dropped && JSON.stringify(excerpt(dropped[0]));
+  };
+  // A `Decimal` has its class in a field, which would replace that of the stand-in.
+  const keys = Object.keys(instance).filter((key) => key !== 'constructor');
+  const standIn = Object.fromEntries(keys.map((key) => [key, `field ${key}`]));
+  try {
+    return findDropped(Object.setPrototypeOf(standIn, Object.getPrototypeOf(instance)));
+  } catch {
+    // A `@Transform()` or an exposed getter needs the real values.
+    return findDropped(instance);
+  }
 }
