@@ -79,7 +79,7 @@ export class SchemaWriter {
     const properties: Record<string, Schema> = {};
     const required: string[] = [];
     const fields = variants.flatMap((variant) => variant.getProperties());
-    for (const name of new Set(fields.map((field) => field.name))) {
+    for (const name of new Set(variants.flatMap(fieldNames))) {
       const declared = fields.filter((field) => field.name === name);
       properties[name] = this.describeField(declared, inside(name));
       if (declared.filter((field) => this.isAlwaysPresent(field)).length === variants.length) required.push(name);
@@ -122,6 +122,12 @@ export class SchemaWriter {
       .replaceAll(/(?<=^|\. )`undefined`/g, 'Missing')
       .replaceAll('`undefined`', 'missing');
   }
+}
+
+/** Lists the names of an object's fields, the inherited ones first. It may repeat a name. */
+function fieldNames(type: ts.Type): string[] {
+  const inherited = (type.getBaseTypes() ?? []).flatMap(fieldNames);
+  return [...inherited, ...type.getProperties().map(({ name }) => name)];
 }
 
 function describeString(members: readonly ts.Type[]): Schema {

@@ -15,13 +15,13 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "message":{"type":"string","description":"The error's message, kept for the last three attempts with `errorDetails`. Like `stack`, it can hold secrets."},
     "stack":{"type":"string"},
   }},
-  AuditEventModel: {"type":"object","required":["deliveryId","id","type","payload","actor","occurredAt"],"properties":{
-    "deliveryId":{"type":"string","nullable":true,"format":"uuid","description":"Null for events of a channel or of many deliveries."},
+  AuditEventModel: {"type":"object","required":["id","type","payload","actor","occurredAt","deliveryId"],"properties":{
     "id":{"type":"string","format":"uuid"},
     "type":{"type":"string"},
     "payload":{},
     "actor":{"type":"string","nullable":true},
     "occurredAt":{"type":"string","format":"date-time"},
+    "deliveryId":{"type":"string","nullable":true,"format":"uuid","description":"Null for events of a channel or of many deliveries."},
   }},
   AuditPageModel: {"type":"object","required":["events"],"properties":{
     "events":{"type":"array","items":{"$ref":"AuditEventModel"}},
@@ -32,8 +32,7 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "perMinute":{"type":"number","nullable":true,"description":"Change per minute: negative while it shrinks. Null if it isn't known yet."},
     "goneAt":{"type":"string","format":"date-time","nullable":true,"description":"When it will be gone; null while it grows."},
   }},
-  BegunReplayModel: {"type":"object","required":["warnings","id","channel","handler","from","until","subject","again","actor","status","expected","capped","queued","skipped","stalled","startedAt","endedAt","stoppedBy"],"properties":{
-    "warnings":{"type":"array","items":{"type":"string"}},
+  BegunReplayModel: {"type":"object","required":["id","channel","handler","from","until","subject","again","actor","status","expected","capped","queued","skipped","stalled","startedAt","endedAt","stoppedBy","warnings"],"properties":{
     "id":{"type":"string","format":"uuid"},
     "channel":{"type":"string"},
     "handler":{"type":"string"},
@@ -51,6 +50,7 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "startedAt":{"type":"string","format":"date-time"},
     "endedAt":{"type":"string","format":"date-time","nullable":true},
     "stoppedBy":{"type":"string","nullable":true},
+    "warnings":{"type":"array","items":{"type":"string"}},
   }},
   BlockerModel: {"type":"object","required":["id","status","inFlight","attempts","lastError","dueAt"],"properties":{
     "id":{"type":"string","format":"uuid"},
@@ -112,24 +112,7 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "count":{"type":"number"},
     "of":{"type":"number"},
   }},
-  DeliveryDetailModel: {"type":"object","required":["payloadShown","payload","recipient","output","crashes","leaseExpiresAt","attemptRows","event","operations","blockedBy","content","message","id","eventId","channel","destination","lane","orderingKey","status","state","inFlight","attempts","lastError","createdAt","dueAt","retriedAt","settledAt","deadline","startedAt","waitedMs","durationMs","process","title","subject","customer","receiverName","handler"],"properties":{
-    "payloadShown":{"type":"boolean","description":"Whether you may see payloads and recipients."},
-    "emailRecipients":{"$ref":"EmailRecipientsModel","description":"Only for a queued email that has not been sent, and only if you may see payloads."},
-    "payload":{"description":"The stored payload. A list has it only with `payloads: true`."},
-    "recipient":{},
-    "output":{"description":"The last value that its handler passed to `setOutput`; null if there is none."},
-    "priority":{"type":"number","description":"What its handler's `priority` returned, from 1 to 10. Missing without that option."},
-    "dedupeUntil":{"type":"string","enum":["ended"],"description":"Set while it has a `dedupeKey` that is free again once it has ended."},
-    "dedupeKeyTakenBy":{"type":"string","format":"uuid","description":"The id of the newer delivery that has taken its `dedupeKey` after it had ended. It can't be retried then."},
-    "crashes":{"type":"number"},
-    "leaseExpiresAt":{"type":"string","format":"date-time","nullable":true,"description":"Until when the last attempt may still reach the receiver. Set for deliveries that are in flight or were cancelled in flight."},
-    "attemptRows":{"type":"array","items":{"$ref":"AttemptModel"},"description":"All attempts except successful sends, oldest first."},
-    "event":{"$ref":"EventModel","nullable":true,"description":"The event that caused it; null if the event was deleted by hand."},
-    "operations":{"type":"array","items":{"$ref":"EventModel"},"description":"Operations by operators, oldest first."},
-    "blockedBy":{"$ref":"BlockerModel","nullable":true,"description":"The earlier delivery of its ordering key that it is waiting for, if any."},
-    "content":{"description":"What is sent, if the channel shows that instead of the payload, such as the body of a webhook."},
-    "body":{"type":"object","nullable":true,"description":"The exact body of a webhook or a received message: in base64 unless it is valid UTF-8. Null if it can't be read here."},
-    "message":{"$ref":"MessageViewModel","nullable":true,"description":"The message with all of its deliveries, including this one."},
+  DeliveryDetailModel: {"type":"object","required":["id","eventId","channel","destination","lane","orderingKey","status","state","inFlight","attempts","lastError","createdAt","dueAt","retriedAt","settledAt","deadline","startedAt","waitedMs","durationMs","process","title","subject","customer","receiverName","handler","payload","recipient","output","crashes","leaseExpiresAt","attemptRows","event","operations","blockedBy","content","message","payloadShown"],"properties":{
     "id":{"type":"string","format":"uuid"},
     "eventId":{"type":"string","format":"uuid"},
     "channel":{"type":"string"},
@@ -156,6 +139,23 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "customer":{"type":"string","nullable":true},
     "receiverName":{"type":"string","description":"The name of its receiver, as in `Receiver`."},
     "handler":{"type":"string","nullable":true,"description":"The name of its handler. Null for a delivery of another channel."},
+    "payload":{"description":"The stored payload. A list has it only with `payloads: true`."},
+    "recipient":{},
+    "output":{"description":"The last value that its handler passed to `setOutput`; null if there is none."},
+    "priority":{"type":"number","description":"What its handler's `priority` returned, from 1 to 10. Missing without that option."},
+    "dedupeUntil":{"type":"string","enum":["ended"],"description":"Set while it has a `dedupeKey` that is free again once it has ended."},
+    "dedupeKeyTakenBy":{"type":"string","format":"uuid","description":"The id of the newer delivery that has taken its `dedupeKey` after it had ended. It can't be retried then."},
+    "crashes":{"type":"number"},
+    "leaseExpiresAt":{"type":"string","format":"date-time","nullable":true,"description":"Until when the last attempt may still reach the receiver. Set for deliveries that are in flight or were cancelled in flight."},
+    "attemptRows":{"type":"array","items":{"$ref":"AttemptModel"},"description":"All attempts except successful sends, oldest first."},
+    "event":{"$ref":"EventModel","nullable":true,"description":"The event that caused it; null if the event was deleted by hand."},
+    "operations":{"type":"array","items":{"$ref":"EventModel"},"description":"Operations by operators, oldest first."},
+    "blockedBy":{"$ref":"BlockerModel","nullable":true,"description":"The earlier delivery of its ordering key that it is waiting for, if any."},
+    "content":{"description":"What is sent, if the channel shows that instead of the payload, such as the body of a webhook."},
+    "body":{"type":"object","nullable":true,"description":"The exact body of a webhook or a received message: in base64 unless it is valid UTF-8. Null if it can't be read here."},
+    "message":{"$ref":"MessageViewModel","nullable":true,"description":"The message with all of its deliveries, including this one."},
+    "payloadShown":{"type":"boolean","description":"Whether you may see payloads and recipients."},
+    "emailRecipients":{"$ref":"EmailRecipientsModel","description":"Only for a queued email that has not been sent, and only if you may see payloads."},
   }},
   DeliveryGroupModel: {"type":"object","required":["channel","handler","count"],"properties":{
     "channel":{"type":"string"},
@@ -197,12 +197,12 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "handler":{"type":"string","nullable":true,"description":"The name of its handler. Null for a delivery of another channel."},
     "payload":{"description":"The stored payload. A list has it only with `payloads: true`."},
   }},
-  EmailRecipientsModel: {"type":"object","required":["problem","to","cc","bcc","envelope"],"properties":{
-    "problem":{"type":"string","nullable":true,"description":"A sentence that says why the recipients can't be read. The lists are then empty."},
+  EmailRecipientsModel: {"type":"object","required":["to","cc","bcc","envelope","problem"],"properties":{
     "to":{"type":"array","items":{"type":"string"}},
     "cc":{"type":"array","items":{"type":"string"}},
     "bcc":{"type":"array","items":{"type":"string"}},
     "envelope":{"type":"array","items":{"type":"string"}},
+    "problem":{"type":"string","nullable":true,"description":"A sentence that says why the recipients can't be read. The lists are then empty."},
   }},
   ErrorModel: {"type":"object","required":["statusCode","code","message"],"properties":{
     "statusCode":{"type":"number"},
@@ -248,14 +248,14 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "stack":{"type":"string"},
     "conditions":{"type":"object","description":"Selects the group in `list` and `begin`."},
   }},
-  GivenUpModel: {"type":"object","required":["error","tried","left","channel","lane","name"],"properties":{
+  GivenUpModel: {"type":"object","required":["channel","lane","name","error","tried","left"],"properties":{
+    "channel":{"type":"string"},
+    "lane":{"type":"string","nullable":true,"description":"Null for what the channel sends without a lane."},
+    "name":{"type":"string","description":"The display name that the channel's `receiverNames` gives it; otherwise the lane, or the channel."},
     "error":{"type":"string","nullable":true},
     "tried":{"type":"number"},
     "left":{"type":"number"},
     "advice":{"type":"string","description":"How to go on with the deliveries that are left, for people to read."},
-    "channel":{"type":"string"},
-    "lane":{"type":"string","nullable":true,"description":"Null for what the channel sends without a lane."},
-    "name":{"type":"string","description":"The display name that the channel's `receiverNames` gives it; otherwise the lane, or the channel."},
   }},
   HandlerModel: {"type":"object","required":["name","channel","application","events","senders","schedule","subscribed","subscribedFor","hasWorker","settings","severity","label","pauses","running","due","retrying","scheduled","failed","blocked","capped","runningSince","nextRetryAt","nextScheduledAt","lastHour","averageMs","lastRunAt"],"properties":{
     "name":{"type":"string"},
@@ -354,14 +354,14 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "waiting":{"type":"number","description":"The number of deliveries whose attempt has not ended yet."},
     "capped":{"type":"boolean","description":"Whether only 2,000 of them were counted."},
   }},
-  OutageModel: {"type":"object","required":["from","until","error","failed","channel","lane","name"],"properties":{
+  OutageModel: {"type":"object","required":["channel","lane","name","from","until","error","failed"],"properties":{
+    "channel":{"type":"string"},
+    "lane":{"type":"string","nullable":true,"description":"Null for what the channel sends without a lane."},
+    "name":{"type":"string","description":"The display name that the channel's `receiverNames` gives it; otherwise the lane, or the channel."},
     "from":{"type":"string","format":"date-time"},
     "until":{"type":"string","format":"date-time","nullable":true,"description":"Null while it lasts."},
     "error":{"type":"string","nullable":true},
     "failed":{"type":"number","description":"Messages that failed in this time and were not retried or cancelled since."},
-    "channel":{"type":"string"},
-    "lane":{"type":"string","nullable":true,"description":"Null for what the channel sends without a lane."},
-    "name":{"type":"string","description":"The display name that the channel's `receiverNames` gives it; otherwise the lane, or the channel."},
   }},
   PauseModel: {"type":"object","required":["channel","lane","reason","actor","since","until"],"properties":{
     "channel":{"type":"string","description":"`*` for all channels."},
@@ -372,14 +372,14 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "until":{"type":"string","format":"date-time","nullable":true,"description":"When it resumes automatically; null if it must be resumed by hand."},
   }},
   PauseResultModel: {"type":"object","required":["channel","lane","reason","actor","since","until"],"properties":{
-    "receiverName":{"type":"string","description":"The name of the paused receiver."},
-    "warning":{"type":"string","description":"Set if no receiver with this lane or name is known. The lane is paused anyway, in case it is used later."},
     "channel":{"type":"string","description":"`*` for all channels."},
     "lane":{"type":"string","nullable":true,"description":"Null for the whole channel."},
     "reason":{"type":"string","description":"`operator`, `retry_after` (the receiver asked to wait), `timeouts` (it doesn't answer), `copied_database`, `paused_at_start` (the option `paused`), or a reason defined by the channel."},
     "actor":{"type":"string","nullable":true,"description":"Who paused it; null if a worker did."},
     "since":{"type":"string","format":"date-time"},
     "until":{"type":"string","format":"date-time","nullable":true,"description":"When it resumes automatically; null if it must be resumed by hand."},
+    "receiverName":{"type":"string","description":"The name of the paused receiver."},
+    "warning":{"type":"string","description":"Set if no receiver with this lane or name is known. The lane is paused anyway, in case it is used later."},
   }},
   ProblemModel: {"type":"object","required":["kind","severity","harm","handler","channel","receiver","since","until","error","cause","title","averageMs","sameError","waiting","failed","stuck","blocked","running","failures","place","nextAttemptAt","firstExpiryAt","isSafe","receivers","backlog","lastHour","pausedBy","problem","advice","messages","actions","isOnly","further","at"],"properties":{
     "kind":{"type":"string","enum":["all_paused","answers_again","behind","database_down","disabled","failed","fine","long_failing","most_fail","not_sending","nothing_yet","obstacle","paused","receiver_fails","receiver_refuses","receiver_rejects","recovered","sender_fails","stuck"]},
@@ -443,7 +443,10 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "handlers":{"type":"array","items":{"$ref":"ProcessHandlerModel"},"description":"The handlers whose code it has. Without `runs`, it only records their deliveries."},
     "records":{"type":"array","items":{"type":"string"},"description":"The event types that it has recorded."},
   }},
-  ReceiverModel: {"type":"object","required":["failingSince","lastError","cause","sameError","refuses","lastSuccessAt","lastFailureAt","waiting","failed","oldestWaitingSince","nextAttemptAt","pauses","channel","lane","name"],"properties":{
+  ReceiverModel: {"type":"object","required":["channel","lane","name","failingSince","lastError","cause","sameError","refuses","lastSuccessAt","lastFailureAt","waiting","failed","oldestWaitingSince","nextAttemptAt","pauses"],"properties":{
+    "channel":{"type":"string"},
+    "lane":{"type":"string","nullable":true,"description":"Null for what the channel sends without a lane."},
+    "name":{"type":"string","description":"The display name that the channel's `receiverNames` gives it; otherwise the lane, or the channel."},
     "failingSince":{"type":"string","format":"date-time","nullable":true,"description":"The first failure since the last success. Null while it accepts messages."},
     "lastError":{"type":"string","nullable":true},
     "cause":{"type":"string","enum":["answer","connection","disabled","dns","other","refused_address","timeout","tls",null],"nullable":true,"description":"What `lastError` says about the receiver. Null while it accepts messages."},
@@ -456,9 +459,6 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "oldestWaitingSince":{"type":"string","format":"date-time","nullable":true},
     "nextAttemptAt":{"type":"string","format":"date-time","nullable":true},
     "pauses":{"type":"array","items":{"$ref":"PauseModel"},"description":"The pauses in force, including a `Retry-After` of the receiver."},
-    "channel":{"type":"string"},
-    "lane":{"type":"string","nullable":true,"description":"Null for what the channel sends without a lane."},
-    "name":{"type":"string","description":"The display name that the channel's `receiverNames` gives it; otherwise the lane, or the channel."},
   }},
   ReceiverNameModel: {"type":"object","required":["channel","lane","name"],"properties":{
     "channel":{"type":"string"},
@@ -484,12 +484,12 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "endedAt":{"type":"string","format":"date-time","nullable":true},
     "stoppedBy":{"type":"string","nullable":true},
   }},
-  ReplayPreviewModel: {"type":"object","required":["skipped","until","warnings","count","capped"],"properties":{
+  ReplayPreviewModel: {"type":"object","required":["count","capped","skipped","until","warnings"],"properties":{
+    "count":{"type":"number"},
+    "capped":{"type":"boolean","description":"Whether there are more than `count`."},
     "skipped":{"$ref":"ReplaySkipsModel"},
     "until":{"type":"string","format":"date-time","description":"The end of the period. Pass it to `replay` to leave out what was recorded since the preview."},
     "warnings":{"type":"array","items":{"type":"string"},"description":"What to know before starting, as sentences."},
-    "count":{"type":"number"},
-    "capped":{"type":"boolean","description":"Whether there are more than `count`."},
   }},
   ReplaySkipsModel: {"type":"object","required":["handled","unknown","unfinished","purged"],"properties":{
     "handled":{"type":"number","description":"The handler already got them. 0 with `again`."},
@@ -530,10 +530,7 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "error":{"type":"string","nullable":true,"description":"The error of a failed attempt, such as `503`."},
     "nextAttemptAt":{"type":"string","format":"date-time","nullable":true,"description":"When the delivery will be retried. Null if it won't be."},
   }},
-  SituationModel: {"type":"object","required":["line","headline","details","kind","severity","harm","handler","channel","receiver","since","until","error","cause","title","averageMs","sameError","waiting","failed","stuck","blocked","running","failures","place","nextAttemptAt","firstExpiryAt","isSafe","receivers","backlog","lastHour","pausedBy","problem","advice","messages","actions","isOnly","further","at"],"properties":{
-    "line":{"type":"string","description":"The sentence at the top of the dashboard, with times in UTC."},
-    "headline":{"type":"string","description":"The start of `line`."},
-    "details":{"type":"string","description":"The rest of `line`."},
+  SituationModel: {"type":"object","required":["kind","severity","harm","handler","channel","receiver","since","until","error","cause","title","averageMs","sameError","waiting","failed","stuck","blocked","running","failures","place","nextAttemptAt","firstExpiryAt","isSafe","receivers","backlog","lastHour","pausedBy","problem","advice","messages","actions","isOnly","further","at","line","headline","details"],"properties":{
     "kind":{"type":"string","enum":["all_paused","answers_again","behind","database_down","disabled","failed","fine","long_failing","most_fail","not_sending","nothing_yet","obstacle","paused","receiver_fails","receiver_refuses","receiver_rejects","recovered","sender_fails","stuck"]},
     "severity":{"type":"string","enum":["critical","note","ok","warning"]},
     "harm":{"type":"string","enum":["at_risk","late","lost",null],"nullable":true,"description":"What happens to the application's own work: that of a handler, of a sender, or of a channel without lanes, such as email. Webhooks to customers count too if the application is at fault, for example its format. \n- `lost`: it was given up, and no operator has retried or cancelled it\n- `late`: it has waited for half an hour, or for its handler's `lateAfter`\n- `at_risk`: something endangers it that won't end by itself, such as crashes or a wrong secret"},
@@ -572,6 +569,9 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "isOnly":{"type":"boolean","description":"Whether there is no other problem, and no other delivery is being retried."},
     "further":{"type":"array","items":{"$ref":"ProblemModel"},"description":"The other problems, worst first. Empty for each of them."},
     "at":{"type":"string","format":"date-time","description":"When this was read, by the database's clock."},
+    "line":{"type":"string","description":"The sentence at the top of the dashboard, with times in UTC."},
+    "headline":{"type":"string","description":"The start of `line`."},
+    "details":{"type":"string","description":"The rest of `line`."},
   }},
   StoryEntryModel: {"type":"object","required":["kind","id","at","title","subject","key","sender","causedBy","deliveries","omitted","deleted"],"properties":{
     "kind":{"type":"string","enum":["enqueued","published","received","recorded"],"description":"A message of the inbox, an event, a webhook, or deliveries that were enqueued without an event."},
@@ -610,9 +610,6 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "restartAgeBehind":{"type":"boolean"},
   }},
   ConditionsModel: {"type":"object","properties":{
-    "state":{"type":"string","enum":["due","retrying","running","scheduled"],"description":"Pending in this state."},
-    "olderThan":{"type":"string","description":"A duration such as `1h`."},
-    "newerThan":{"type":"string","description":"A duration such as `1h`."},
     "eventId":{"type":"string","description":"Id of an event. Selects its deliveries, and those of all events that handlers have recorded as a result, to any depth."},
     "customer":{"type":"string","description":"A value in the recipient, such as the id of a customer, or the `tenant` of a handler's delivery. It selects no webhooks: pass their customer as `lane`."},
     "handler":{"type":"string","description":"Name of a handler of any application, also of an email handler or a handler of the inbox."},
@@ -628,17 +625,19 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "createdAfter":{"type":"string","format":"date-time","description":"Created at or after this instant."},
     "createdBefore":{"type":"string","format":"date-time","description":"Created before this instant."},
     "ids":{"type":"array","items":{"type":"string"},"description":"Ids of deliveries, at most 1,000."},
+    "state":{"type":"string","enum":["due","retrying","running","scheduled"],"description":"Pending in this state."},
+    "olderThan":{"type":"string","description":"A duration such as `1h`."},
+    "newerThan":{"type":"string","description":"A duration such as `1h`."},
   }},
   NoArgumentsBody: {"type":"object","properties":{
   }},
   PauseBody: {"type":"object","required":["channel"],"properties":{
-    "until":{"type":"string","format":"date-time","description":"Default: until it is resumed."},
-    "for":{"type":"string","description":"A duration such as `1h`, instead of `until`."},
     "channel":{"type":"string","description":"`*` for all channels, including those of other processes."},
     "lane":{"type":"string","description":"A lane, or the name of its receiver. Default: the whole channel."},
+    "until":{"type":"string","format":"date-time","description":"Default: until it is resumed."},
+    "for":{"type":"string","description":"A duration such as `1h`, instead of `until`."},
   }},
   ReplayBody: {"type":"object","required":["handler"],"properties":{
-    "over":{"type":"string","description":"Spreads the replay evenly over a duration such as `10m`."},
     "handler":{"type":"string","description":"The `name` of a `@DeliveryHandler` or an `@EmailHandler`, in any application on this database."},
     "channel":{"type":"string","description":"`handlers` or `email.handlers`. Only needed if both have a handler of this name."},
     "from":{"type":"string","format":"date-time","description":"Recorded at or after this instant. Default: the oldest stored event."},
@@ -646,6 +645,7 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "subject":{"type":"string","description":"Selects only the events with this subject."},
     "eventId":{"type":"string","format":"uuid","description":"Selects only this event, such as a delivery's `eventId`. Can't be combined with `from`, `until` or `subject`."},
     "again":{"type":"boolean","description":"Includes the events that the handler already got. Its writes and emails are repeated. Default: false."},
+    "over":{"type":"string","description":"Spreads the replay evenly over a duration such as `10m`."},
   }},
   ResumeBody: {"type":"object","required":["channel"],"properties":{
     "channel":{"type":"string","description":"`*` for all channels, including those of other processes."},
