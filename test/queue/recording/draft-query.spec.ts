@@ -122,6 +122,21 @@ test.each([
   expect([await count('deliveries'), await count('events')]).toEqual([0, 0]);
 });
 
+test.each([
+  ['keeps', `'a desk'`, 2],
+  ['drops', 'NULL', 0],
+])('a query %s the deferred deliveries of its call, according to its own rows', async (_, destination, stored) => {
+  const query = draftsFrom(`SELECT ${destination} AS destination, '{"text":"x"}'::jsonb AS payload`);
+  letters.fanOut = ({ type }) => (type === 'announced' ? query : [{ ...letter('in order'), orderingKey: 'a' }]);
+  await app.recorder.transaction((tx) =>
+    app.recorder.record(tx, [{ type: 'ordered' }, announced]).catch((error: unknown) => {
+      expect(error).toBeInstanceOf(InvalidDraftError);
+    }),
+  );
+  expect([await count('deliveries'), await count('events')]).toEqual([stored, stored]);
+  await fixture.ended();
+});
+
 test('an SQL error in a query fails the transaction with that error', async () => {
   const divides = draftsFrom(`SELECT (1 / $1)::text AS destination, '{}'::jsonb AS payload`, [0]);
   const call = app.recorder.transaction(async (tx) => {

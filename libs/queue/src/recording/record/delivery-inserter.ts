@@ -64,7 +64,7 @@ export class DeliveryInserter {
     tx: CallerTransaction,
     events: readonly PlannedEvent[],
     deliveries: readonly NewDelivery[],
-    { skipIdleEvent = false } = {},
+    { skipIdleEvent }: { readonly skipIdleEvent?: boolean },
   ): Promise<void> {
     const mayTakeOrdinals = deliveries.length <= maxDeliveriesWithOrdinals && !deliveries.some(hasDedupeKey);
     if (mayTakeOrdinals && deliveries.some(hasOrderingKey)) {

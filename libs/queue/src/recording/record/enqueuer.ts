@@ -53,7 +53,7 @@ export class Enqueuer {
     const queries = [{ eventId: event.id, ...describeQuery(name, instance, query) }];
     const { due, queried } = await this.writer.writeInSteps(tx, { events: [event], deliveries: [[]], queries });
     this.commits.note(tx, due);
-    const count = queried!.get(event.id) ?? 0;
+    const count = queried!.get(event.id)!;
     if (count === 0) await this.queries.deleteRecorded(tx, [event.id]);
     return count;
   }
