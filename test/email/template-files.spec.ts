@@ -91,8 +91,15 @@ describe('templates that would be ignored', () => {
     expect(() => compose(folder)).toThrow('<name>.pt-BR.text.hbs');
   });
 
-  it('other files, and the templates of a mailer in a folder below, are left alone', () => {
-    const others = ['README.md', 'images/logo.png', 'mailer/hello.hbs', '..data/hello.text.hbs', 'hello.text.hbs~'];
+  it('other files, and other templates in a folder below, are left alone', () => {
+    const others = [
+      'README.md',
+      'images/logo.png',
+      'mailer/hello.hbs',
+      'admin/alert.text.hbs',
+      '..data/hello.text.hbs',
+      'hello.text.hbs~',
+    ];
     const folder = folderWith({ ...halves('hello', 'Hello'), ...Object.fromEntries(others.map((name) => [name, ''])) });
     expect(checkTemplateFolder(folder, [hello])).toEqual([]);
   });

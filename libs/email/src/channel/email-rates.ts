@@ -82,7 +82,7 @@ export class EmailRates {
   constructor(
     private readonly seam: QueueSeam,
     private readonly obstacles: Obstacles,
-    private readonly limits: { readonly perSecond: number | undefined },
+    private readonly limits: { readonly connections: number; readonly perSecond: number | undefined },
     private readonly hasSingleTransport: () => boolean,
   ) {
     this.pacer = new Pacer(seam);

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { EmailTemplateError } from '../errors';
 import { languageTag } from './language';
 import type { TemplateFile } from './templates';
@@ -27,20 +27,26 @@ export function readTemplates(folder: string, advice?: string): TemplateFile[] {
     throw new EmailTemplateError(advice ? `${problem} ${advice}.` : problem);
   }
   const partsFolder = join(folder, 'parts');
-  const misplaced = findTemplatesBelow(folder).filter(
-    (path) => ![join(folder, '.'), partsFolder].includes(dirname(path)),
-  );
-  if (misplaced.length > 0) {
-    const problem = `templates must be directly in ${displayPath(folder)}, or in its folder parts. ${translationAdvice}`;
-    throw new EmailTemplateError(misplaced.map((path) => `${displayPath(path)}:1: ${problem}`).join('\n'));
-  }
   const parts = existsSync(partsFolder) ? readTemplateFolder(partsFolder, 'part') : [];
   const isNotOverridden = (file: TemplateFile): boolean => !parts.some((other) => isSameTemplate(other, file));
-  return [
+  const files = [
     ...readTemplateFolder(folder, 'kind'),
     ...parts,
     ...readTemplateFolder(findBuiltInParts(), 'part').filter(isNotOverridden),
   ];
+  refuseMisplaced(folder, files);
+  return files;
+}
+
+/** Throws if a folder that isn't read, such as `de/`, has a template with the name of one of `files`. */
+function refuseMisplaced(folder: string, files: readonly TemplateFile[]): void {
+  const readFolders = [join(folder, '.'), join(folder, 'parts')];
+  const misplaced = findTemplatesBelow(folder).filter(
+    (path) => !readFolders.includes(dirname(path)) && files.some(({ name }) => basename(path).startsWith(`${name}.`)),
+  );
+  if (misplaced.length === 0) return;
+  const problem = `templates must be directly in ${displayPath(folder)}, or in its folder parts. ${translationAdvice}`;
+  throw new EmailTemplateError(misplaced.map((path) => `${displayPath(path)}:1: ${problem}`).join('\n'));
 }
 
 /** Returns the paths of the text and HTML templates in a folder, and in `depth` levels of folders below it. */
