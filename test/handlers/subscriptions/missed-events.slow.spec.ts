@@ -26,6 +26,7 @@ describe('a job that exits at once', () => {
     await record(await startJob(), paid('1'));
     await report(worker);
     await fixture.reach(1);
+    expect(ran).toEqual(['1']);
   });
 
   it('gives its event to a worker that has started after the job', async () => {
@@ -34,6 +35,7 @@ describe('a job that exits at once', () => {
     await job.recorder.emit(paid('1'));
     await report(worker);
     await fixture.reach(1);
+    expect(ran).toEqual(['1']);
   });
 });
 
@@ -67,7 +69,8 @@ describe('a channel class', () => {
   const letters = deliveryEvent<string[]>('letters_written')(['a']);
 
   it('that only the worker has is a problem, until the API imports it too', async () => {
-    const [worker, api] = [await fixture.start('worker', [Letters]), await fixture.start('api')];
+    await fixture.start('worker', [Letters]);
+    const api = await fixture.start('api');
     await api.recorder.emit(letters);
     await report(api);
     expect(await firstLine(fixture.database)).toMatch(/letters misses events.*"letters_written".*apps\/api.*run: \[\]/);

@@ -173,7 +173,9 @@ it("needs one command for a production image that runs on a developer's database
   await (await start()).stop();
   await run(fixture.database.url, ...(await curesOf(outside)));
   await (await start()).stop();
-  await placeOrders(await start(outside), 2);
+  const developer = await start(outside);
+  await placeOrders(developer, 2);
+  expect(developer.work().emails).toBe(2);
 });
 
 it('refuses a deployment that has lost NODE_ENV, and the old replica keeps sending', async () => {
@@ -212,7 +214,8 @@ it('keeps a laptop from draining between the drains of a serverless production',
 it('gives a worker the event of a job that calls process.exit', async () => {
   const worker = await start({ ...outside, entry: 'worker' });
   await start({ ...outside, entry: 'job', job: 'emit' });
-  await until('the handler has run', () => worker.work().jobs === 1, 120_000);
+  await until('the handler has run', () => worker.work().jobs > 0, 120_000);
+  expect(await fixture.ended()).toMatchObject([{ lane: 'crm', status: 'succeeded' }]);
 });
 
 it('upgrades from the last release and rolls back under traffic, and a laptop never sends or migrates', async () => {

@@ -375,8 +375,8 @@ export class ProcessReports implements BeforeApplicationShutdown {
     try {
       await this.database.transaction(async (run) => {
         await this.queue.environment.report(run, this.sends);
-        if (drains || (isStart && this.chosenChannels().length > 0))
-          this.refuseIfBarred(drains ? 'request' : 'workers');
+        if (drains) this.refuseIfBarred('request');
+        if (isStart && this.chosenChannels().length > 0) this.refuseIfBarred('workers');
         if (isFirstDrain || this.isStarting) {
           await refuseConflictingNewcomer(run, this.queue, this.workload(), isFirstDrain);
         }
