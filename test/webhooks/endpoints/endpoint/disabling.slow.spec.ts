@@ -11,14 +11,28 @@ const dayMs = 86_400_000;
 let database: TestDatabase;
 let sender: SenderApp;
 
-async function start(options: SenderAppOptions) {
+async function start(options: SenderAppOptions, isolation = 'DEFAULT') {
   database = await createTestDatabase();
+  await database.query(`ALTER DATABASE ${database.name} SET default_transaction_isolation = ${isolation}`);
   sender = await SenderApp.start(database.url, options);
 }
 
 afterEach(async () => {
   await sender.close();
   await database.drop();
+});
+
+it('disables an endpoint at READ COMMITTED, although the default is SERIALIZABLE', async () => {
+  await start({}, 'serializable');
+  await database.query(`ALTER TABLE deliveries.events ADD level text DEFAULT current_setting('transaction_isolation')`);
+  const { receiver, publish } = await sender.customer();
+  receiver.answer(() => 410);
+
+  await publish();
+  await sender.tester.drain();
+
+  const events = await database.query("SELECT level FROM deliveries.events WHERE type = 'webhook_endpoint_disabled'");
+  expect(events).toEqual([{ level: 'read committed' }]);
 });
 
 describe('with disableAfter', () => {

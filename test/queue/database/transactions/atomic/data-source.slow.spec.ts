@@ -1,20 +1,21 @@
-// Random programs with `dataSource.transaction`. TEST_SEED chooses others, and `other-versions.long` runs them on TypeORM 0.3.
+// Random programs with `dataSource.transaction`, `recorder.transaction` and transactional methods. TEST_SEED chooses others, and
+// TEST_PROGRAMS sets their number for each client. `other-versions.long` and `oldest-typeorm.long` run them on TypeORM 0.3.
 import fc from 'fast-check';
 import { Client } from 'pg';
 import { useApp } from '../../../../support/fixture';
 import { isLongRun } from '../../../../support/long-run';
 import { startApplication } from './support/application';
 import { accountTable } from './support/clients';
-import { execute, judge, print, programs } from './support/data-source-programs';
+import { execute, judge, print, programs, seatsTable } from './support/data-source-programs';
 import { findOpenTransaction, removeRows } from './support/judge';
 import { firstSeed } from './support/searcher';
 
 const fixture = useApp({ database: 'shared' });
 const clients = ['TypeORM', 'typeorm-transactional', 'nestjs-cls with TypeORM'] as const;
-const numRuns = isLongRun ? Math.ceil(10_000 / clients.length) : 25;
+const numRuns = Number(process.env.TEST_PROGRAMS ?? (isLongRun ? Math.ceil(10_000 / clients.length) : 25));
 const rollbackTimeoutMs = 3_000;
 
-beforeAll(() => fixture.database.query(accountTable));
+beforeAll(() => fixture.database.query(`${accountTable}; ${seatsTable}`));
 
 it.each(clients)(
   'stores exactly the calls of committed work, with %s',

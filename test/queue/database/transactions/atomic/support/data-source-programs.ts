@@ -8,18 +8,27 @@ import { gate } from '../../../../../support/until';
 import { type Application, noted } from './application';
 
 /** With their relative frequencies. `direct` is `dataSource.transaction`, and `savepoint` is `tx.transaction`. */
-const actions = { emit: 6, sendMail: 4, write: 2, pause: 3, throw: 3, fail: 1 };
+const actions = { emit: 6, sendMail: 4, write: 2, pause: 3, throw: 3, fail: 1, spoilCommit: 1, all: 5 };
 const blocks = { direct: 4, savepoint: 6, recorder: 6, outside: 1 };
 const methods = { method: 2, requiresNew: 1, notSupported: 2 };
 type Kind = keyof typeof actions | keyof typeof blocks | keyof typeof methods;
 
-/** `late` starts a call when its block has ended, and `later` when the whole program has. */
-type Manner = 'await' | 'catch' | 'void' | 'late' | 'later';
+/**
+ * `closing` starts a call as soon as its block's callback has ended, and `ending` one turn of the event loop later,
+ * when the COMMIT or ROLLBACK is usually on its way. `late` starts it when its block has ended, and `later` when the
+ * whole program has. An `item` of `all` runs a statement first, beside the other items of a `Promise.all`.
+ */
+type Manner = 'await' | 'catch' | 'void' | 'item' | 'closing' | 'ending' | 'late' | 'later';
+
+/** Creates the table on which the step `spoilCommit` makes a COMMIT fail. */
+export const seatsTable = 'CREATE TABLE seats (number int UNIQUE INITIALLY DEFERRED)';
 
 export interface Step {
   readonly kind: Kind;
   readonly manner: Manner;
   readonly body?: readonly Step[] | undefined;
+  /** The steps of `all`. */
+  readonly items?: readonly Step[] | undefined;
 }
 
 /** Each block may need a connection, and pools have ten. */
@@ -27,11 +36,15 @@ const maxBlocks = 7;
 
 const stepsOf = (step: Step): Step[] => [step, ...(step.body ?? []).flatMap(stepsOf)];
 const isCall = (kind: Kind): boolean => kind === 'emit' || kind === 'sendMail';
+const hasTx = (kind: Kind | undefined): boolean => kind !== 'outside' && kind !== 'notSupported';
+const mayMissCallback = ({ manner }: Step): boolean => ['item', 'closing', 'ending'].includes(manner);
 const isAdopted = (kind: Kind | undefined): boolean => kind === 'direct' || kind === 'savepoint';
 
 /** @param around the kinds of the blocks around the step, innermost last */
 function mannersOf(kind: Kind, around: readonly Kind[]): Manner[] {
   if (kind === 'pause' || kind === 'throw' || kind === 'write') return ['await'];
+  if (kind === 'all') return ['await', 'await', 'catch'];
+  if (kind === 'spoilCommit') return ['await'];
   // A package decides what becomes of floating work in its methods.
   const isInMethod = around.some((outer) => outer in methods);
   const mayFloat = isCall(kind) ? !isInMethod || isAdopted(around.at(-1)) : kind in blocks && !isInMethod;
@@ -42,14 +55,21 @@ function mannersOf(kind: Kind, around: readonly Kind[]): Manner[] {
     'catch',
     ...(mayFloat ? (['void', 'void'] as const) : []),
     ...(isCall(kind) ? lateManners : []),
+    ...(isCall(kind) && hasTx(around.at(-1)) ? (['closing', 'ending'] as const) : []),
   ];
 }
+
+const items = fc.array(
+  fc.record<Step>({ kind: fc.constantFrom('emit', 'sendMail', 'throw'), manner: fc.constant('item') }),
+  { minLength: 2, maxLength: 4 },
+);
 
 function bodies(weights: Partial<Record<Kind, number>>, around: readonly Kind[]): fc.Arbitrary<Step[]> {
   const innermost = around.at(-1);
   const isPossible = (kind: Kind): boolean => {
     if (kind === 'savepoint') return isAdopted(innermost) && around.length < 3;
     if (kind === 'write' || kind === 'fail') return isAdopted(innermost);
+    if (kind === 'all' || kind === 'spoilCommit') return hasTx(innermost);
     return kind in actions || around.length < 3;
   };
   const steps = (Object.keys(weights) as Kind[]).filter(isPossible).map((kind) => ({
@@ -58,6 +78,7 @@ function bodies(weights: Partial<Record<Kind, number>>, around: readonly Kind[])
       kind: fc.constant(kind),
       manner: fc.constantFrom(...mannersOf(kind, around)),
       body: kind in actions ? fc.constant(undefined) : bodies(weights, [...around, kind]),
+      items: kind === 'all' ? items : fc.constant(undefined),
     }),
   }));
   return fc.array(fc.oneof({ withCrossShrink: true }, ...steps), { minLength: 1, maxLength: 4 });
@@ -74,11 +95,10 @@ function hasRefusedSavepoint({ body = [] }: Step): boolean {
 
 export function programs(hasPackage: boolean): fc.Arbitrary<Step> {
   const weights = { ...actions, ...blocks, ...(hasPackage && methods) };
-  const roots: Kind[] = ['direct', 'direct', 'direct', 'recorder', ...(hasPackage ? (['method'] as const) : [])];
+  const roots: Kind[] = ['direct', 'direct', 'recorder', ...(hasPackage ? (['method'] as const) : [])];
   return fc
     .oneof(...roots.map((kind) => bodies(weights, [kind]).map((body): Step => ({ kind, manner: 'catch', body }))))
     .filter((program) => stepsOf(program).filter(({ body }) => body).length <= maxBlocks)
-    .filter((program) => stepsOf(program).some(({ kind }) => kind === 'direct'))
     .filter((program) => !stepsOf(program).some(hasRefusedSavepoint));
 }
 
@@ -91,21 +111,22 @@ interface Call {
   readonly around: Call | undefined;
   /** The block whose transaction it is part of, by the manual. */
   readonly within: Call | undefined;
-  isCallbackRunning?: boolean;
+  /** Whether it began after the block around it had resolved or rejected. */
+  readonly isAfterBlock: boolean;
   result?: 'resolved' | 'dropped' | 'rejected';
   error?: unknown;
 }
 
 /** Where a step runs. */
 interface Context {
-  readonly call?: Call;
+  readonly call?: Call | undefined;
   readonly tx?: any;
 }
 
 function blockJoinedBy({ kind, manner }: Step, around: Call | undefined): Call | undefined {
   if (manner === 'later' || ['direct', 'outside', 'requiresNew', 'notSupported'].includes(kind)) return undefined;
   let block = around;
-  while (block && !block.isCallbackRunning) block = block.within;
+  while (block?.result) block = block.within;
   return block?.step.kind === 'outside' || block?.step.kind === 'notSupported' ? undefined : block;
 }
 
@@ -119,7 +140,9 @@ export async function execute(app: Application, program: Step): Promise<Call[]> 
 
   async function runBody(call: Call, tx: unknown, ended: Promise<unknown>): Promise<void> {
     const afterEnd = ended.then(() => nextTurn());
-    call.isCallbackRunning = true;
+    const closed = gate();
+    const startAfter = (moment: Promise<unknown>, start: () => unknown) =>
+      started.push(moment.then(start).catch(ignore));
     try {
       if (tx) await runIn(tx, `INSERT INTO account (handle) VALUES ('${call.name}')`);
       for (const [index, step] of call.step.body!.entries()) {
@@ -127,19 +150,36 @@ export async function execute(app: Application, program: Step): Promise<Call[]> 
         if (step.manner === 'await') await start();
         if (step.manner === 'catch') await start().catch(ignore);
         if (step.manner === 'void') started.push(start().catch(ignore));
-        if (step.manner === 'late') started.push(afterEnd.then(start).catch(ignore));
-        if (step.manner === 'later') started.push(over.passed.then(start).catch(ignore));
+        if (step.manner === 'closing') startAfter(closed.passed, start);
+        if (step.manner === 'ending')
+          startAfter(
+            closed.passed.then(() => nextTurn()),
+            start,
+          );
+        if (step.manner === 'late') startAfter(afterEnd, start);
+        if (step.manner === 'later') startAfter(over.passed, start);
       }
     } finally {
-      call.isCallbackRunning = false;
+      closed.open();
     }
   }
 
   async function runStep(step: Step, name: string, { call: around, tx }: Context): Promise<void> {
-    const call: Call = { step, name, around, within: blockJoinedBy(step, around) };
+    const call: Call = {
+      step,
+      name,
+      around,
+      within: blockJoinedBy(step, around),
+      isAfterBlock: around?.result !== undefined,
+    };
     const ended = gate();
     const callback = (inner?: unknown): Promise<void> => runBody(call, inner, ended.passed);
     const method = (): Promise<void> => callback(app.current!(nest));
+    const runItem = async (item: Step, index: number): Promise<void> => {
+      await runIn(tx, 'SELECT 1').catch(ignore);
+      await runStep(item, `${name}.${index + 1}`, { call: around, tx });
+    };
+    const track = (item: Promise<void>): Promise<void> => (started.push(item.catch(ignore)), item);
     const work: Record<Kind, () => unknown> = {
       emit: () => recorder.emit(noted({ name, isKeyed: /[13579]$/.test(name) })),
       sendMail: () => app.sendMail(name),
@@ -147,6 +187,8 @@ export async function execute(app: Application, program: Step): Promise<Call[]> 
       pause: () => delay(1),
       throw: () => Promise.reject(new Error('thrown')),
       fail: () => tx.query('SELECT 1 / 0'),
+      spoilCommit: () => tx.query(`INSERT INTO seats VALUES (${calls.length}), (${calls.length})`),
+      all: () => Promise.all(step.items!.map(runItem).map(track)),
       direct: () => nest.get(DataSource).transaction(callback),
       savepoint: () => tx.transaction(callback),
       recorder: () => recorder.transaction(callback),
@@ -187,12 +229,18 @@ function violationOf(call: Call, stored: readonly string[], steps: readonly Step
   const compare = (rows: number): string | undefined =>
     rowCount === (isDue ? rows : 0) ? undefined : `has ${rowCount} rows`;
   if (isCall(step.kind)) {
+    // An event has a row, and so has its delivery.
+    const rows = step.kind === 'emit' ? 2 : 1;
     const outerKinds = [around, around?.around, around?.around?.around].flatMap((block) => block?.step.kind ?? []);
+    // After its end, a scope refuses some calls, and a package decides what they find.
+    if (mayMissCallback(step) && call.isAfterBlock && !outerKinds.every(isAdopted)) {
+      return rowCount === 0 || (rowCount === rows && result === 'resolved') ? undefined : `has ${rowCount} rows`;
+    }
+    if (mayMissCallback(step) && isCommitted && result !== 'resolved') return 'is missing from a commit';
     const mustResolve = (step.manner === 'later' ? outerKinds : outerKinds.slice(0, 1)).every(isAdopted);
     if (mustResolve && result === 'rejected') return 'has rejected';
     if (mustResolve && result === 'dropped' && isCommitted) return 'was dropped';
-    // An event has a row, and so has its delivery.
-    return compare(step.kind === 'emit' ? 2 : 1);
+    return compare(rows);
   }
   // TypeORM resolves although a swallowed error has rolled its transaction back.
   if (step.kind === 'direct') return isDue && step.body!.some(({ kind }) => kind === 'fail') ? undefined : compare(1);
@@ -210,5 +258,7 @@ export const judge = (program: Step, calls: readonly Call[], stored: readonly st
     return violation ? `${call.name} ${call.step.kind} ${violation} (${call.result}: ${String(call.error)})` : [];
   });
 
-export const print = ({ kind, manner, body }: Step): string =>
-  `${manner} ${kind}${body ? ` { ${body.map(print).join('; ')} }` : ''}`;
+export function print(step: Step): string {
+  const inner = step.body ?? step.items;
+  return `${step.manner} ${step.kind}${inner ? ` { ${inner.map(print).join('; ')} }` : ''}`;
+}
