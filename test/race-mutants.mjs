@@ -11,7 +11,7 @@ export const mutants = [
   },
   {
     rule: 'A savepoint waits for a running sendMail',
-    file: 'libs/queue/src/database/transaction/caller-transaction.ts',
+    file: 'libs/queue/src/database/transaction/followed-transaction.ts',
     test: 'test/queue/database/transactions/ordinary-code/beside-the-mailer.slow.spec.ts',
     changes: [['delaySavepoints(): void { this.call.hasBegun = true;', 'delaySavepoints(): void {']],
   },
@@ -246,7 +246,7 @@ export const mutants = [
   },
   {
     rule: 'A statement runs in its own transaction or not at all',
-    file: 'libs/queue/src/database/transaction/caller-transaction.ts',
+    file: 'libs/queue/src/database/transaction/followed-transaction.ts',
     test: 'test/queue/races/transactions.slow.spec.ts',
     changes: [['if (!this.call.isCurrent) throw this.tooLate();', '']],
   },
@@ -432,9 +432,9 @@ export const mutants = [
   },
   {
     rule: "A handler's services join its transaction",
-    file: 'libs/queue/src/database/transaction/surrounding-transaction.ts',
+    file: 'libs/queue/src/database/transaction/transaction-finder.ts',
     test: 'test/handlers/transaction-packages.slow.spec.ts',
-    changes: [['hasLeft ? undefined : innermost', 'hasLeft || innermost?.isOpen ? undefined : innermost']],
+    changes: [['if (scope && !hasLeft)', 'if (scope && !hasLeft && !scope.isOpen)']],
   },
   {
     rule: 'The server ends the transaction of a frozen handler',

@@ -288,6 +288,15 @@ describe('typeorm-transactional', () => {
     });
   });
 
+  it('getHookInContext finds the same emitter in a method that joins (typeorm-transactional.ts)', async () => {
+    const hooks = async () => require('typeorm-transactional/dist/common').getHookInContext(storageDriver());
+    const [outer, nested] = await library.runInTransaction(async () => [
+      await hooks(),
+      await library.runInTransaction(hooks),
+    ]);
+    expect([outer, nested === outer]).toEqual([expect.objectContaining({ emit: expect.any(Function) }), true]);
+  });
+
   it('getTransactionalContext().run opens each store, and its get finds the manager (typeorm-transactional.ts)', async () => {
     const run = jest.spyOn(storageDriver(), 'run');
     await library.runInTransaction(async () => {

@@ -519,7 +519,7 @@ export class DeliveryOperations {
       // An array literal quotes its elements as JSON does.
       const recipients = `{${spellings.map((json) => JSON.stringify(json)).join()}}`;
       const values = { token: joined.token, channel: name, recipients };
-      await this.transactions.beforePurge(joined, name);
+      await this.transactions.batches.beforePurge(joined, name);
       let erasedByChannel = 0;
       for (const json of spellings) erasedByChannel += (await instance?.[purgeHook]?.(joined, JSON.parse(json))) ?? 0;
       if (handlerChannels.includes(name)) await joined.query(notePurge(this.queue.schema), notePurgeSql.values(values));

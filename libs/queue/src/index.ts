@@ -231,13 +231,9 @@ export { isPoolTimeoutError } from './database/clients/errors';
 export { openTransaction } from './database/clients/registry';
 export { followTransactions } from './database/clients/typeorm/data-source';
 export type { CallbackTransaction } from './database/transaction/callback-transaction';
-export {
-  CallerTransaction,
-  CallerTransactions,
-  callIn,
-  type FunctionCall,
-  type Transaction,
-} from './database/transaction/caller-transaction';
+export { CallerTransaction, type Transaction } from './database/transaction/caller-transaction';
+export { CallerTransactions } from './database/transaction/caller-transactions';
+export { callIn, type FunctionCall } from './database/transaction/entry-statements';
 export type { BorrowedConnections } from './database/transaction/borrowed-connections';
 export { callSite, describeCallers } from './database/transaction/misuse-warnings';
 

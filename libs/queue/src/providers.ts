@@ -5,7 +5,7 @@ import { ChannelRegistry } from './channels/registry/channel-registry';
 import { KnownHandlers } from './channels/registry/known-handlers';
 import { UnwantedEvents } from './channels/registry/unwanted-events';
 import { DeliveryCleaner } from './upkeep/clean-up/delivery-cleaner';
-import { CallerTransactions } from './database/transaction/caller-transaction';
+import { CallerTransactions } from './database/transaction/caller-transactions';
 import { Obstacles } from './database/connections/obstacles';
 import { OwnDatabase } from './database/connections/own-database';
 import { QueueSchema } from './database/connections/schema';

@@ -1,12 +1,9 @@
 import { Injectable } from '@nestjs/common';
 import { type Channel, ChannelRegistry, type OperatorHooks } from '../channels/registry/channel-registry';
 import type { ChannelHandler, DeliveryChannelOptions } from '../channels/registry/channel.decorator';
-import {
-  type CallerTransaction,
-  CallerTransactions,
-  type FunctionCall,
-  type Transaction,
-} from '../database/transaction/caller-transaction';
+import type { CallerTransaction, Transaction } from '../database/transaction/caller-transaction';
+import { CallerTransactions } from '../database/transaction/caller-transactions';
+import type { FunctionCall } from '../database/transaction/entry-statements';
 import { isPoolTimeoutError } from '../database/clients/errors';
 import { OwnDatabase } from '../database/connections/own-database';
 import { WorkerDatabase } from '../database/connections/worker-database';

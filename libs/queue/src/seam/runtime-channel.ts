@@ -1,6 +1,6 @@
 import { type Channel, ChannelRegistry } from '../channels/registry/channel-registry';
 import type { ChannelHandler } from '../channels/registry/channel.decorator';
-import { type CallerTransaction, type Transaction } from '../database/transaction/caller-transaction';
+import type { CallerTransaction, Transaction } from '../database/transaction/caller-transaction';
 import type { DeliveryDraft } from '../core/delivery/delivery';
 import { CommitWatch } from '../database/wake-up/commit-watch';
 import type { RecordedDelivery } from '../recording/record/plan';

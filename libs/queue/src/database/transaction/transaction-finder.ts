@@ -4,7 +4,7 @@ import type { TransactionHandle } from '../clients/adapter';
 import { createTransactionPackages } from '../clients/packages/registry';
 import { Queue } from '../queue';
 import { AdoptedTransaction } from './adopted-transaction';
-import { CallerTransactions } from './caller-transaction';
+import { CallerTransactions } from './caller-transactions';
 import { MisuseWarnings } from './misuse-warnings';
 import { Scope } from './scope';
 import type { TransactionPackage } from './transaction-package';

@@ -1,10 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import type { AdoptedTransaction } from '../../database/transaction/adopted-transaction';
-import {
-  type CallerTransaction,
-  CallerTransactions,
-  type Transaction,
-} from '../../database/transaction/caller-transaction';
+import type { CallerTransaction, Transaction } from '../../database/transaction/caller-transaction';
+import { CallerTransactions } from '../../database/transaction/caller-transactions';
 import { DeferredDeliveries } from './deferred-deliveries';
 import { DeliveryInserter } from './delivery-inserter';
 import type { NewDelivery } from './plan';
@@ -61,7 +58,7 @@ export class RecordingBatches {
     );
     this.deferred.set(connection, batch.waiting);
     const insertWaiting = (): Promise<void> => batch.insertAll(() => this.deferred.delete(connection));
-    const endBatch = this.transactions.beginBatch(connection, batch);
+    const endBatch = this.transactions.batches.begin(connection, batch);
     try {
       const result = await work();
       await insertWaiting();
@@ -102,7 +99,7 @@ export class RecordingBatches {
       (joined, deliveries) => this.inserter.insertDeferred(joined, deliveries),
     );
     this.adoptedBatches.set(connection, batch);
-    const endBatch = this.transactions.beginBatch(connection, batch);
+    const endBatch = this.transactions.batches.begin(connection, batch);
     adopted.addFinalStep({
       run: () => batch.insertAll(),
       close: () => {

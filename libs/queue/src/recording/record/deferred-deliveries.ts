@@ -2,7 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
 import { hasLatestOnlyKey } from '../../core/delivery/handler-rows';
 import { TransactionRequiredError } from '../../core/errors';
-import type { Batch, CallerTransaction } from '../../database/transaction/caller-transaction';
+import type { CallerTransaction } from '../../database/transaction/caller-transaction';
+import type { Batch } from '../../database/transaction/open-batches';
 import { notStoredError } from '../../database/transaction/refusals';
 import type { NewDelivery } from './plan';
 

@@ -15,11 +15,8 @@ import type { DeliveryEvent } from '../../core/delivery/delivery';
 import type { DueWork } from '../../core/delivery/due-work';
 import type { TransactionHandle } from '../../database/clients/adapter';
 import { Queue } from '../../database/queue';
-import {
-  type CallerTransaction,
-  CallerTransactions,
-  type Transaction,
-} from '../../database/transaction/caller-transaction';
+import type { CallerTransaction, Transaction } from '../../database/transaction/caller-transaction';
+import { CallerTransactions } from '../../database/transaction/caller-transactions';
 import { SingleStatement } from '../../database/transaction/single-statement';
 import { StandaloneCalls } from '../../database/transaction/standalone-calls';
 import { CommitWatch } from '../../database/wake-up/commit-watch';

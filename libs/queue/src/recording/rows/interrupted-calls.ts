@@ -4,11 +4,9 @@ import { propertyOf } from '../../core/thrown/thrown';
 import { fateInError } from '../../database/clients/errors';
 import { codeOf } from '../../database/connections/connection-errors';
 import type { Queue } from '../../database/queue';
-import {
-  type CallerTransaction,
-  otherDatabaseMessage,
-  unknownOutcomeMessage,
-} from '../../database/transaction/caller-transaction';
+import type { CallerTransaction } from '../../database/transaction/caller-transaction';
+import { unknownOutcomeMessage } from '../../database/transaction/guarded-transaction';
+import { otherDatabaseMessage } from '../../database/transaction/home-database';
 import { describeCallers, type NamedCall } from '../../database/transaction/misuse-warnings';
 import { isAbortedError } from '../../database/transaction/refusals';
 import type { StandaloneCalls } from '../../database/transaction/standalone-calls';

@@ -1,5 +1,5 @@
 import type { DiscoveryService } from '@nestjs/core';
-import type { CallerTransactions } from '../../transaction/caller-transaction';
+import type { CallerTransactions } from '../../transaction/caller-transactions';
 import type { PackageModule, TransactionPackage } from '../../transaction/transaction-package';
 import { NestjsCls } from './nestjs-cls';
 import { TypeOrmTransactional } from './typeorm-transactional';
