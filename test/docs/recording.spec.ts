@@ -13,7 +13,7 @@ import { createTestDatabase, type TestDatabase } from '../support/test-database'
 import * as documented from './fragments/recording';
 import { Account } from './quick-start/account.entity';
 
-// Runs the call that docs/guide/transactions.md names for each database client.
+// Runs the call that docs/reference/transactions.md names for each database client.
 
 let database: TestDatabase;
 let app: DeliveriesApp;
@@ -142,7 +142,7 @@ describe('a nested transaction of Prisma 7 that fails', () => {
     expect(await countStored('awaited', (record) => record().then(fail))).toBe(0);
   });
 
-  // docs/reference/guarantees.md lists this exception. Remove it there if this test fails.
+  // docs/reference/transactions.md lists this exception. Remove it there if this test fails.
   test('keeps a record that ran in parallel', async () => {
     expect(await countStored('parallel', (record) => Promise.all([record(), fail()]))).toBe(1);
   });

@@ -2,22 +2,16 @@
 export type AnyPrisma = any;
 
 /**
- * A `PrismaClient` as `prisma generate` writes it, for a model `Account` with the columns `id` and `handle`. The
- * command itself is a large download.
+ * The class `PrismaClient` as `prisma generate` writes it, for a model `Account` with the columns `id` and `handle`.
+ * The command itself is a large download.
  *
  * @param load `require` of the folder with the packages
  * @param compiler the name of the query compiler in this version
- * @param max connections
  */
-export function openPrisma(
-  url: string,
-  load: (name: string) => any,
-  compiler = 'query_compiler_small_bg',
-  max = 1,
-): AnyPrisma {
+export function prismaClientClass(load: (name: string) => any, compiler = 'query_compiler_small_bg'): AnyPrisma {
   const path = `@prisma/client/runtime/${compiler}.postgresql`;
   const field = (name: string) => ({ name, kind: 'scalar', type: 'String' });
-  const Client = load('@prisma/client/runtime/client').getPrismaClient({
+  return load('@prisma/client/runtime/client').getPrismaClient({
     clientVersion: '',
     engineVersion: '',
     activeProvider: 'postgresql',
@@ -53,6 +47,15 @@ export function openPrisma(
     relativePath: '',
     relativeEnvPaths: {},
   });
+}
+
+/**
+ * Opens a client of {@link prismaClientClass}.
+ *
+ * @param max connections
+ */
+export function openPrisma(url: string, load: (name: string) => any, compiler?: string, max = 1): AnyPrisma {
+  const Client = prismaClientClass(load, compiler);
   const { PrismaPg } = load('@prisma/adapter-pg');
   return new Client({ adapter: new PrismaPg({ connectionString: url, max }) });
 }
