@@ -19,7 +19,7 @@ export const mutants = [
     rule: 'A scan stores a crash only for a row that it has leased',
     file: 'libs/queue/src/workers/claim/lanes.sql.ts',
     test: 'test/queue/races/locked-rows.spec.ts',
-    changes: [['due.id IN (SELECT id FROM claimed)', 'true']],
+    changes: [['d.id IN (SELECT id FROM claimed)', 'true']],
   },
   {
     rule: 'A batch has one number of attempt',
