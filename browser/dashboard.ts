@@ -1,4 +1,6 @@
 // The script of the dashboard. Without it, everything works except refreshing, dragging across the chart, and keys.
+import './copy-body';
+import { isFrozen, pressEnded, renewPart } from './live-parts';
 
 const one = (selector: string, within: ParentNode = document): HTMLElement | null => within.querySelector(selector);
 const all = <T extends Element = HTMLElement>(selector: string, within: ParentNode = document): T[] => [
@@ -19,7 +21,7 @@ if (!document.cookie.split('; ').includes(zone)) {
   if (!zone.endsWith('=UTC') && document.cookie.split('; ').includes(zone)) location.reload();
 }
 
-/* Refresh: replaces the marked parts, but no control that is in use. Lists never move: new rows are only counted. */
+/* Refresh: updates the marked parts. Lists never move: new rows are only counted. */
 let timer: number | undefined;
 let updatedAt = new Date();
 const quickUntil = one('main > .notice:not([hidden])') ? Date.now() + 10000 : 0;
@@ -30,11 +32,13 @@ async function refresh(): Promise<void> {
   try {
     const answer = await fetch(location.href, { headers: { 'x-refresh': 'yes' }, redirect: 'error' });
     if (answer.status === 429) {
+      await pressEnded();
       warn('the application limits the rate of requests (429). The page tries again in a minute');
       timer = setTimeout(() => void refresh(), 60000);
       return;
     }
     const next = new DOMParser().parseFromString(await answer.text(), 'text/html');
+    await pressEnded();
     // The login page of an application may answer with 200.
     const { problem } = one('main#content', next)!.dataset;
     // A page that was opened during a problem has no parts to replace.
@@ -43,6 +47,7 @@ async function refresh(): Promise<void> {
     if (!problem) apply(next);
     else if (!main.dataset.problem) warn(problem);
   } catch {
+    await pressEnded();
     warn('the application does not answer, or you were signed out');
   }
   plan();
@@ -54,56 +59,15 @@ function warn(why: string): void {
   one('#stale')!.textContent = 'Not updated since ' + since + ': ' + why + '.';
 }
 
-/** The elements that must not change under the user's hands: open menus, and the form or chart with the focus. */
-const heldElements = (): Element[] =>
-  [...all('.menu[open]'), document.activeElement?.closest('form, [data-chart]')].filter(
-    (held) => held instanceof Element,
-  );
-
-const shown = (part: Element): string => part.outerHTML.replace(/name="once" value="[^"]*"/g, '');
-const shapeOf = (part: Element): string => [part, ...part.childNodes].map(({ nodeName }) => nodeName).join();
-
-/** Brings an element up to date. Around the focus and opened details, it changes as little as it can. */
-function renew(part: Element, fresh: Element): void {
-  const held = heldElements();
-  if (shown(part) === shown(fresh) || held.includes(part)) return;
-  const isInUse = part.contains(document.activeElement) || part.matches('[open], :has([open])');
-  if (isInUse && shapeOf(part) === shapeOf(fresh)) renewInPlace(part, fresh);
-  else if (!held.some((element) => part.contains(element))) replace(part, fresh.cloneNode(true) as Element);
-}
-
-function renewInPlace(part: Element, fresh: Element): void {
-  for (const name of part.getAttributeNames()) {
-    if (name !== 'open' && !fresh.hasAttribute(name)) part.removeAttribute(name);
-  }
-  for (const { name, value } of fresh.attributes) part.setAttribute(name, value);
-  for (const [at, child] of [...part.childNodes].entries()) {
-    if (child instanceof Element) renew(child, fresh.childNodes[at] as Element);
-    else if (child.nodeValue !== fresh.childNodes[at]!.nodeValue) child.nodeValue = fresh.childNodes[at]!.nodeValue;
-  }
-}
-
-/** Replaces an element, and carries over which details are open and what has the focus. */
-function replace(part: Element, copy: Element): void {
-  const focused = part.contains(document.activeElement) ? document.activeElement! : undefined;
-  const opened = all<HTMLDetailsElement>('details:not(.menu)', part).map((details) => details.open);
-  part.replaceWith(copy);
-  all<HTMLDetailsElement>('details:not(.menu)', copy).forEach((details, at) => (details.open = opened[at] ?? false));
-  if (!focused) return;
-  const isTwin = (other: Element): boolean =>
-    ['href', 'aria-label'].every((name) => other.getAttribute(name) === focused.getAttribute(name));
-  (all(focused.localName, copy).find(isTwin) ?? main).focus({ preventScroll: true });
-}
-
 function replaceParts(next: Document): void {
   for (const part of all('[data-live]')) {
     const fresh = next.querySelector('[data-live="' + CSS.escape(part.dataset.live!) + '"]');
-    if (fresh) renew(part, fresh);
+    if (fresh) renewPart(part, fresh);
   }
   // This field tells the server how old the screen is that a form was sent from.
   const once = next.querySelector<HTMLInputElement>('[name=once]')?.value;
   for (const input of all<HTMLInputElement>('[name=once]')) {
-    if (once && !heldElements().some((held) => held.contains(input))) input.value = once;
+    if (once && !isFrozen(input.form!) && !input.closest('.menu[open]')) input.value = once;
   }
   document.title = next.title;
 }
@@ -119,11 +83,14 @@ function apply(next: Document): void {
   // A row that has left the list stays in its place, but must not go on saying "Running".
   const gone = link && !one('[rel=next]', next) ? rows.filter((id) => !one('[data-row="' + id + '"]', next)) : [];
   for (const id of gone) {
-    one('[data-live="state-' + id + '"]')!.textContent = 'No longer in this list';
-    for (const cell of all('[data-row="' + id + '"] [data-live]:not([data-live^=state])')) cell.textContent = '';
+    for (const cell of all('[data-row="' + id + '"] [data-live]')) {
+      const emptied = cell.cloneNode() as Element;
+      if (cell.dataset.live!.startsWith('state-')) emptied.textContent = 'No longer in this list';
+      renewPart(cell, emptied);
+    }
   }
   // After an empty list, the first rows also need the page again.
-  if (link) link.hidden = fresh.length === 0;
+  if (link) link.hidden = fresh.length === 0 && link !== document.activeElement;
   if (link) link.textContent = (isFull && rows.length ? fresh.length + ' or more' : fresh.length) + ' new';
   roam();
 }
@@ -220,6 +187,8 @@ function roam(): void {
   newest.setAttribute('tabindex', '0');
   for (const bar of others) bar.setAttribute('tabindex', '-1');
 }
+// An update can also come when the focus has left the chart.
+document.addEventListener('keydown', ({ key }) => key === 'Tab' && roam());
 document.addEventListener('focusin', (event) => isOn(event, '[data-chart] a') && say(event.target as Element));
 
 let anchor: number | undefined;

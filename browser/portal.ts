@@ -1,5 +1,7 @@
 // The script of the portal. It copies to the clipboard, reports the time zone, renews the link, shows results without a
 // reload, and tells an embedding page its height. Everything else works without a script.
+import './copy-body';
+import { pressEnded, renewPart } from './live-parts';
 
 const page = document.querySelector('main')!;
 
@@ -47,18 +49,6 @@ addEventListener('pageshow', () => {
   for (const button of document.querySelectorAll('[aria-disabled]')) button.removeAttribute('aria-disabled');
 });
 
-function replace(part: Element, fresh: Element): void {
-  const focused = part.contains(document.activeElement) && document.activeElement;
-  const opened = [...part.querySelectorAll('details[open]')].map(({ textContent }) => textContent);
-  part.replaceChildren(...fresh.childNodes);
-  for (const details of part.querySelectorAll('details')) details.open ||= opened.includes(details.textContent);
-  if (!focused) return;
-  const same = [...part.querySelectorAll<HTMLElement>(focused.localName)].find(
-    (each) => each.textContent === focused.textContent,
-  );
-  (same ?? page).focus({ preventScroll: true });
-}
-
 async function refresh(pauseMs: number): Promise<void> {
   const again = (): void => {
     setTimeout(() => void refresh(Math.min(pauseMs * 1.1, 5000)), pauseMs);
@@ -68,11 +58,12 @@ async function refresh(pauseMs: number): Promise<void> {
     .catch(() => [503, ''] as const);
   const [status, text] = answer;
   if (status >= 500) return again();
-  if (status !== 200) return location.reload();
   const next = new DOMParser().parseFromString(text, 'text/html').querySelector('main')!;
+  await pressEnded();
+  if (status !== 200) return location.reload();
   for (const fresh of next.querySelectorAll<HTMLElement>('[data-live]')) {
     const part = page.querySelector('[data-live="' + fresh.dataset.live + '"]');
-    if (part && part.textContent !== fresh.textContent) replace(part, fresh);
+    if (part) renewPart(part, fresh);
   }
   if ('waiting' in next.dataset) again();
 }

@@ -1,40 +1,35 @@
-// `npm run build:browser`: stores the scripts of browser/ as strings in the libraries that serve them.
+// `npm run build:browser`: stores the scripts of browser/ as strings in the code that serves them.
 //
-// This command removes the types, and stores each page's script as a string in its library. A file beside the code
+// This command bundles each site's script, and stores it as a string in the code. A file beside the code
 // would be missing in a bundled application, and `Function.prototype.toString` would return what a minifier or a
 // coverage tool has made of the function.
-//
-// The files in `browser` can't import anything.
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { transformSync } from '@swc/core';
+import { buildSync } from 'esbuild';
 
 const root = join(__dirname, '..');
 
-/** Each generated file, with the names of its sources in browser/. */
-export const browserScripts: Readonly<Record<string, readonly string[]>> = {
-  'libs/admin/src/dashboard/view/script.generated.ts': ['dashboard', 'copy-body'],
-  'libs/webhook-portal/src/look/script.generated.ts': ['portal', 'copy-body'],
+/** Each generated file, with the name of its source in browser/. */
+export const browserScripts: Readonly<Record<string, string>> = {
+  'libs/admin/src/dashboard/view/script.generated.ts': 'dashboard',
+  'libs/webhook-portal/src/look/script.generated.ts': 'portal',
+  'src/pages/script.generated.ts': 'shop',
 };
 
-/** Compiles a source into a function that runs at once, so that its names don't become globals. */
-function compile(name: string): string {
-  const source = readFileSync(join(root, 'browser', `${name}.ts`), 'utf8');
-  const { code } = transformSync(source, {
-    swcrc: false,
-    isModule: false,
+/** Returns the text of a generated file. Its script is a function that runs at once, so its names aren't globals. */
+export function generateModule(name: string): string {
+  const { outputFiles } = buildSync({
+    entryPoints: [join(root, 'browser', `${name}.ts`)],
+    bundle: true,
+    format: 'iife',
+    target: 'es2022',
     minify: true,
-    jsc: { parser: { syntax: 'typescript' }, target: 'es2022' },
+    write: false,
   });
-  return `(()=>{'use strict';${code}})();\n`;
-}
-
-/** Returns the text of a generated file. */
-export function generateModule(names: readonly string[]): string {
-  const script = JSON.stringify(names.map(compile).join(''));
+  const script = JSON.stringify(outputFiles[0]!.text);
   return `// Written by \`npm run build:browser\` from the files in browser/. Don't edit it.\nexport const script: string = ${script};\n`;
 }
 
 if (require.main === module) {
-  for (const [path, names] of Object.entries(browserScripts)) writeFileSync(join(root, path), generateModule(names));
+  for (const [path, name] of Object.entries(browserScripts)) writeFileSync(join(root, path), generateModule(name));
 }

@@ -6,7 +6,7 @@ import { type RecoveryLink, RecoveryService } from '../recovery/recovery.service
 import { ErrorPageFilter } from './error-page.filter';
 import { linkToken } from './link-parts';
 import { HtmlPage, page, resultPage } from './page';
-import { script } from './page.script';
+import { script } from './script.generated';
 import { style } from './page.style';
 
 /** The pages that need no session. GET requests change nothing, since link scanners open every link of an email. */

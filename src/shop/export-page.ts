@@ -76,10 +76,7 @@ export function exportsPage(exports: readonly DeliverySummary[]): string {
   });
 }
 
-/**
- * The script of the export's page. It polls the status until the export has ended. The buttons are only replaced then,
- * so that they keep the focus.
- */
+/** The script of the export's page. It polls the status until the export has ended. The buttons only change then. */
 export const exportScript = `
 const element = (id) => document.getElementById(id);
 
@@ -94,7 +91,7 @@ async function follow() {
   element('progress').value = percent;
   element('text').textContent = text;
   if (isPending) setTimeout(follow, 50);
-  else element('buttons').innerHTML = buttons;
+  else showLive('buttons', buttons);
 }
 
 follow();

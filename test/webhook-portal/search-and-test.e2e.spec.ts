@@ -1,11 +1,12 @@
 import { readFileSync } from 'node:fs';
 import type { Frame } from 'playwright-core';
-import { gate, until } from '../support/until';
+import { until } from '../support/until';
 import { addEndpoint, type Customer, visit } from './support/journeys';
-import { hoursAgo } from './support/incidents';
+import { backdate, hoursAgo } from './support/incidents';
 import { PortalStage } from './support/portal-stage';
 import { answering } from '../support/webhooks/portal-visitor';
 import { describeInBrowser } from '../support/operators/browser';
+import { pressLiveControls, probeLiveUpdates } from '../support/operators/live-controls';
 import { isLongRun, longOnly } from '../support/long-run';
 
 const order = (tenant: string, number: number) =>
@@ -158,18 +159,33 @@ describeInBrowser('a customer in the portal', () => {
     });
   });
 
-  it('keeps the keyboard’s focus while the page shows a result', async () => {
+  it('loses no press and no focus while a recovery updates the page', async () => {
     await stage.asCustomer({}, async (customer) => {
-      const { portal, receiver } = customer;
-      const { passed, open } = gate();
-      await addEndpoint(customer);
-      receiver.answer(() => passed.then(() => 204));
-      await portal.getByRole('button', { name: 'Send test' }).press('Enter');
-      await portal.getByText('The test is on its way.').waitFor();
-      await portal.getByRole('link', { name: 'Failed' }).focus();
-      open();
-      await portal.getByRole('row', { name: /Answered 204/ }).waitFor();
-      expect(await portal.evaluate('document.activeElement.textContent')).toBe('Failed');
+      const { app, tenant, portal, receiver } = customer;
+      const own = app.webhooks.of(tenant);
+      const { endpoint } = await own.create({ url: receiver.url });
+      await own.disable(endpoint.id);
+      await publishAll(customer, [1, 2]);
+      await until('they have failed', async () => (await own.endpoint(endpoint.id)).condition.failed === 2);
+      await own.enable(endpoint.id);
+      await own.recover(endpoint.id, { spreadOver: '20h' });
+      await until('the first is logged', async () => (await own.endpoint(endpoint.id)).recent.accepted === 1);
+      await probeLiveUpdates(portal.page());
+      await portal.goto(app.link({ tenant, endpoint: endpoint.id, timeZone: 'UTC' }));
+
+      const { pressed, lost } = await pressLiveControls(portal);
+
+      expect(pressed).toEqual(expect.arrayContaining(['Stop', 'Send test', 'Event', 'Failed', 'Show as a table']));
+      expect(lost).toEqual([]);
+      // A button that the page no longer offers stays as long as it has the focus, and the result appears beside it.
+      const stop = portal.getByRole('button', { name: 'Stop' });
+      await stop.focus();
+      await own.forPortal.stopRecovery(endpoint.id, undefined);
+      await portal.getByText('Sending has stopped').waitFor();
+      expect(await portal.evaluate('document.activeElement.textContent')).toBe('Stop');
+      await portal.page().keyboard.press('Tab');
+      await stop.waitFor({ state: 'detached' });
+      expect(await portal.evaluate('document.activeElement.textContent')).toBe('1 message has failed.');
     });
   });
 
@@ -182,9 +198,7 @@ describeInBrowser('a customer in the portal', () => {
       const [old, recent] = await publishAll(customer, [1, 2]);
       await until('they have failed', async () => (await own.endpoint(endpoint.id)).condition.failed === 2);
       await own.enable(endpoint.id);
-      await database.query(`UPDATE deliveries.deliveries SET settled_at = now() - interval '5 hours' WHERE id = $1`, [
-        old!.id!.slice('msg_'.length),
-      ]);
+      await backdate(database, app.keyring, { tenant, ids: [old!.id!] }, new Date(`${hoursAgo(5)}Z`));
 
       await visit(portal, 'Messages');
       await portal.getByRole('searchbox').fill('ord_2');

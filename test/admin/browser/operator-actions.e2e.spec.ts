@@ -5,6 +5,7 @@ import { record, useApp } from '../../support/fixture';
 import { handlerOf } from '../../support/handlers/handlers';
 import { gate, until } from '../../support/until';
 import { describeInBrowser, TestBrowser } from '../../support/operators/browser';
+import { pressLiveControls, probeLiveUpdates } from '../../support/operators/live-controls';
 import { startDashboardApp, type DashboardApp } from '../../support/operators/dashboard-app';
 
 describeInBrowser('what an operator does', () => {
@@ -164,6 +165,19 @@ describeInBrowser('what an operator does', () => {
     await page.getByRole('heading', { name: /^export succeeded/ }).waitFor();
     expect(await page.getByRole('progressbar').getAttribute('value')).toBe('100');
     expect(await page.locator(':focus').innerText()).toContain('orders.csv');
+  });
+
+  it('loses no press and no focus while the page updates', async () => {
+    await probeLiveUpdates(page);
+    await openRunningExport();
+    const onDelivery = await pressLiveControls(page.mainFrame());
+    exportEnd.open();
+    await failing(['Grace']);
+    await page.goto(`${app.url}failures`);
+    const onFailures = await pressLiveControls(page.mainFrame());
+
+    expect([...onDelivery.pressed, ...onFailures.pressed]).toEqual(expect.arrayContaining(['Cancel', 'Retry 1']));
+    expect([...onDelivery.lost, ...onFailures.lost]).toEqual([]);
   });
 
   it('cancels a running job, and reads that it may have finished', async () => {

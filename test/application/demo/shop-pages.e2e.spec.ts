@@ -6,6 +6,7 @@ import { checkForms } from '../../support/forms/check-forms';
 import { longTest } from '../../support/long-run';
 import { seriousFindings } from '../../support/operators/axe';
 import { describeInBrowser, TestBrowser } from '../../support/operators/browser';
+import { pressLiveControls, probeLiveUpdates } from '../../support/operators/live-controls';
 import { gate, until } from '../../support/until';
 import { shopSite } from './support/shop-site';
 import { RunningShop } from './support/running-shop';
@@ -319,15 +320,12 @@ describeInBrowser('a visitor of the shop', () => {
     await page.goto('/');
     expect(await page.textContent('footer')).not.toContain('they all arrive');
     await page.evaluate(`document.querySelector('#database').textContent = 'DATABASE_URL=old'`);
-    await page.evaluate(`shownHtml.clear()`);
     await page.locator('footer').getByText(shop.database.url).waitFor({ timeout: 20_000 });
   });
 
   it('keeps the link to an order under a press, while new orders arrive', async () => {
     await page.goto('/');
-    const link = page.locator('#orders a').first();
-    await until('the first update has come', () => page.evaluate('shownHtml.size'));
-    await link.hover();
+    await page.locator('#orders a').first().hover();
     await page.mouse.down();
     const pressed = await page.locator('#orders a:active').textContent();
     const newer = await placeOrders('a lamp', 'acme');
@@ -336,6 +334,22 @@ describeInBrowser('a visitor of the shop', () => {
     );
     await page.mouse.up();
     await page.getByRole('heading', { name: pressed! }).waitFor({ timeout: 20_000 });
+  });
+
+  it('loses no press and no focus while the page updates', async () => {
+    await probeLiveUpdates(page);
+    await page.goto('/');
+    const { pressed, lost } = await pressLiveControls(page.mainFrame(), '#acts, #complaint');
+    expect([pressed, lost]).toEqual([expect.arrayContaining(['Place one order']), []]);
+  });
+
+  it('keeps the focus on an order while newer ones arrive', async () => {
+    await page.goto('/');
+    await page.locator('#orders a').first().focus();
+    const focused = await page.locator(':focus').textContent();
+    await page.getByRole('link', { name: `ord_${await placeOrders('a lamp', 'acme')}` }).waitFor({ timeout: 20_000 });
+    expect(await page.locator(':focus').textContent()).toBe(focused);
+    expect(await page.getByRole('link', { name: focused!, exact: true }).count()).toBe(1);
   });
 
   it("sees on an order's page why its invoice is missing, and why its webhook waits", async () => {

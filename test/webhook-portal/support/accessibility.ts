@@ -5,6 +5,7 @@ import type { BrowserContextOptions, Page } from 'playwright-core';
 import { seriousFindings } from '../../support/operators/axe';
 import { gate, until } from '../../support/until';
 import { startTestReceiver, type TestReceiver } from '../../support/receiver';
+import { backdate } from './incidents';
 import type { PortalStage } from './portal-stage';
 import { answering } from '../../support/webhooks/portal-visitor';
 
@@ -15,7 +16,7 @@ let tenants = 0;
 /**
  * Opens every page in every state and takes a screenshot to look at.
  *
- * @returns serious findings of axe-core, and pages that are wider than the screen
+ * @returns serious findings of axe-core, pages that are wider than the screen, and small paging links
  */
 export async function lookAround(stage: PortalStage, options: BrowserContextOptions, name: string): Promise<string[]> {
   mkdirSync(folder, { recursive: true });
@@ -26,6 +27,10 @@ export async function lookAround(stage: PortalStage, options: BrowserContextOpti
   const look = async (state: string): Promise<void> => {
     const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth');
     if (overflow > 0) findings.push(`${state}, ${name}: ${overflow} px wider than the screen`);
+    for (const link of await page.locator('.card > footer a').all()) {
+      const { width, height } = (await link.boundingBox())!;
+      if (Math.min(width, height) < 44) findings.push(`${state}, ${name}: a paging link is too small for a finger`);
+    }
     findings.push(...(await seriousFindings(page)).map((finding) => `${state}, ${name}: ${finding}`));
     await page.screenshot({ path: join(folder, `portal-${state}-${name}.png`), fullPage: true });
   };
@@ -57,7 +62,7 @@ export async function lookAround(stage: PortalStage, options: BrowserContextOpti
   await open('missed-error', `endpoints/${failing}/missed?from=2026-02-31`);
   await open('missed-disabled', `endpoints/${disabled}/missed`);
   await open('missed-none', `endpoints/${working}/missed`);
-  await open('messages', 'messages');
+  await open('messages', `messages?before=msg_${'f'.repeat(12)}7fff8${'f'.repeat(15)}`);
   await open('messages-none', 'messages?search=order.payed');
   await open('messages-error', 'messages?state=faild&from=2026-02-31');
   await open('message', `messages/${message}`);
@@ -68,9 +73,18 @@ export async function lookAround(stage: PortalStage, options: BrowserContextOpti
   answer();
   await page.locator('.notice.good').waitFor();
   await look('endpoint-recovered');
+  await stage.app.webhooks.of(tenant).update(disabled, { eventTypes: ['order.paid'] });
+  await open('endpoint-unsubscribed', `endpoints/${disabled}?unsubscribed`);
+  const [earlier] = await backdate(
+    stage.database,
+    stage.app.keyring,
+    { tenant, ids: [message] },
+    new Date('2026-01-01'),
+  );
+  await open('missed-blocked', `endpoints/${failing}/missed?from=2026-01-02`);
   await stage.app.webhooks.of(tenant).remove(failing);
   await open('messages-removed', 'messages');
-  await open('message-removed', `messages/${message}`);
+  await open('message-removed', `messages/${earlier}`);
   for (let count = 0; count < 3; count += 1) await stage.app.webhooks.of(tenant).rotateSecret(working);
   await page.goto(`${root}endpoints/${working}/rotate`);
   await press('rotate-refused', 'rotate');

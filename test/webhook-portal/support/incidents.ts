@@ -1,6 +1,6 @@
+import { WebhookKeyring } from 'nest-deliveries/webhooks';
 import { v7 as uuidv7 } from 'uuid';
 import { messageIdOf, uuidOf } from '../../../libs/webhooks/src/core/sign/values';
-import { endpointKeyringToken } from '../../../libs/webhooks/src/core/tokens';
 import { openBody, sealBody } from '../../../libs/webhooks/src/endpoints/message/body';
 import type { TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
@@ -37,25 +37,8 @@ export class Incidents {
     return ids;
   }
 
-  /** Makes messages that aren't being sent look as if they had been published at a time. Returns their new ids. */
-  async backdate({ tenant }: Customer, ids: readonly string[], at: Date): Promise<string[]> {
-    const keyring = this.sender.app.get(endpointKeyringToken);
-    const newIds: string[] = [];
-    for (const id of ids.map(uuidOf)) {
-      const newId = uuidv7({ msecs: at.getTime() });
-      const [row] = await this.database.query<{ body: Buffer }>(
-        'SELECT body FROM deliveries.webhook_messages WHERE tenant = $1 AND id = $2',
-        [tenant, id],
-      );
-      await this.database.query(
-        `WITH message AS (UPDATE deliveries.webhook_messages SET id = $2, body = $3 WHERE id = $1 RETURNING deliveries)
-         UPDATE deliveries.deliveries d SET payload = jsonb_set(d.payload, '{message}', to_jsonb($2::uuid))
-           FROM message WHERE d.id = ANY (message.deliveries)`,
-        [id, newId, sealBody(keyring, tenant, newId, openBody(keyring, tenant, id, row!.body))],
-      );
-      newIds.push(messageIdOf(newId));
-    }
-    return newIds.toSorted();
+  backdate({ tenant }: Customer, ids: readonly string[], at: Date): Promise<string[]> {
+    return backdate(this.database, this.sender.app.get(WebhookKeyring), { tenant, ids }, at);
   }
 
   /** Waits until no message of an endpoint is due or in flight. It ends the holds that failures in a row cause. */
@@ -72,6 +55,30 @@ export class Incidents {
       return untried.length === 0;
     });
   }
+}
+
+/** Makes messages that aren't being sent look as if they had been published at a time. Returns their new ids. */
+export async function backdate(
+  database: TestDatabase,
+  keyring: WebhookKeyring,
+  { tenant, ids }: { tenant: string; ids: readonly string[] },
+  at: Date,
+): Promise<string[]> {
+  const newIds: string[] = [];
+  for (const id of ids.map(uuidOf)) {
+    const newId = uuidv7({ msecs: at.getTime() });
+    const [row] = await database.query<{ body: Buffer }>('SELECT body FROM deliveries.webhook_messages WHERE id = $1', [
+      id,
+    ]);
+    await database.query(
+      `WITH message AS (UPDATE deliveries.webhook_messages SET id = $2, body = $3 WHERE id = $1 RETURNING deliveries)
+       UPDATE deliveries.deliveries d SET payload = jsonb_set(d.payload, '{message}', to_jsonb($2::uuid))
+         FROM message WHERE d.id = ANY (message.deliveries)`,
+      [id, newId, sealBody(keyring, tenant, newId, openBody(keyring, tenant, id, row!.body))],
+    );
+    newIds.push(messageIdOf(newId));
+  }
+  return newIds.toSorted();
 }
 
 /** Lets the receiver accept everything, and forgets what it got so far. */

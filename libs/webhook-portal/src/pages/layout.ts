@@ -1,5 +1,5 @@
-// A page that waits for a result reloads itself: with `<meta refresh>` in `<noscript>`, or with a script that replaces
-// only the parts whose text has changed, which keeps the focus.
+// A page that waits for a result reloads itself: with `<meta refresh>` in `<noscript>`, or with a script that updates
+// its live parts, which keeps the focus.
 import { renderHtmlDocument, html, type Html, raw } from '../../../pages/src';
 import type { AssetNames } from '../look/assets';
 import type { Language } from '../texts/phrases';
