@@ -1,6 +1,7 @@
 import { installOtherVersions } from './clients/install';
 
 // TypeORM 0.3.20 doesn't await its subscribers before a statement, so these specs run again with it.
+// `failed-transactions` doesn't, because after a failed RELEASE this version rolls back the outer transaction too.
 
 const load = installOtherVersions('oldest-typeorm');
 jest.doMock('typeorm', () => load('typeorm-oldest'));
@@ -18,7 +19,6 @@ describe.each([
   './ordinary-code/data-source-keys.slow',
   './ordinary-code/data-source-transaction.slow',
   './ordinary-code/ending-transactions.slow',
-  './ordinary-code/failed-transactions.slow',
   './ordinary-code/other-connections.slow',
   './unawaited-calls.slow',
 ])('%s', (name) => {

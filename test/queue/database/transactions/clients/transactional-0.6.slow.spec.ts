@@ -77,3 +77,22 @@ it('stores the event of a commit hook of REQUIRES_NEW while the outer transactio
   await expect(request).rejects.toThrow(Undone);
   expect(await fixture.names()).toEqual(['audit']);
 });
+
+it('lets a method with NOT_SUPPORTED emit, although a transaction awaits it', async () => {
+  await outcomeOf(runInTransaction(() => method('left', Propagation.NOT_SUPPORTED).then(undo)));
+
+  expect(await fixture.names()).toEqual(['left', 'left event']);
+});
+
+it('finishes a save that the commit has overtaken', async () => {
+  const { dataSource, recorder } = shop();
+  const committed = gate();
+  dataSource.subscribers.push({ beforeInsert: () => committed.passed });
+  fixture.onCleanup(() => void dataSource.subscribers.pop());
+
+  const saves = await recorder.transaction(async () => [dataSource.getRepository(Note).save({ text: 'late' })]);
+  committed.open();
+
+  await Promise.all(saves);
+  expect(await fixture.names()).toEqual(['late']);
+});

@@ -1,7 +1,6 @@
-// TypeORM awaits the application's subscribers in the middle of an operation, so the commit can overtake a `save` that
-// already has `tx`. `typeorm-operations` finishes it on another connection if it was called through a package. Programs
-// may compare the package's manager with `tx`, so both stay one object, and the call that directly follows the
-// package's answer counts as the package's.
+// An operation such as `save` awaits the application's subscribers between its statements, so the commit can overtake
+// it. The transaction can't wait for it, because a subscriber may await the commit. If the operation was called through
+// a transaction package, it finishes on another connection.
 import type { DataSource, EntityManager, QueryRunner } from 'typeorm';
 import { queryRunnerOf } from '../typeorm/adapter';
 import { TransactionRequiredError } from '../../../core/errors';
@@ -11,10 +10,6 @@ import { afterCommit, refuseControl } from '../../transaction/late-work';
 import { committingError } from '../../transaction/refusals';
 import type { Scope } from '../../transaction/scope';
 import { replaceMethod } from '../watch';
-
-// An operation such as `save` awaits the application's subscribers between its statements, so the commit can overtake
-// it. The transaction can't wait for it, because a subscriber may await the commit. If it was called through a
-// transaction package, it finishes on another connection.
 
 /** The methods of TypeORM's `EntityManager` that can finish on another connection if the commit overtakes them. */
 const resumableMethods = [
@@ -48,7 +43,6 @@ export function forgetHandOut(): void {
 export function recordHandOut(scope: Scope): void {
   if (scope.statements.client.client !== 'typeorm') return;
   if (!wrappedManagers.has(scope.tx)) wrapRunner(queryRunnerOf(scope.tx) as QueryRunner);
-  wrappedManagers.add(scope.tx);
   if (!handedOut) void Promise.resolve().then(forgetHandOut);
   handedOut = scope;
 }
@@ -92,8 +86,9 @@ class Operation {
 }
 
 /** Wraps the methods of a query runner and its manager, so that an operation can continue after the commit. */
-function wrapRunner(runner: QueryRunner): void {
+export function wrapRunner(runner: QueryRunner): void {
   const { manager } = runner;
+  wrappedManagers.add(manager);
   // All other methods that run statements begin with `createQueryBuilder`, and so use up the hand-out too.
   for (const name of [...resumableMethods, 'transaction', 'createQueryBuilder']) {
     replaceMethod(manager, name, (call, args) => {

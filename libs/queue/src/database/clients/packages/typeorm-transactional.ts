@@ -6,13 +6,14 @@ import { installAdvice } from '../../../../../options/src';
 import type { InContext, PackageModule, TransactionPackage } from '../../transaction/transaction-package';
 import { waitingRunner } from '../typeorm/adapter';
 import { AdoptedTransaction } from '../../transaction/adopted-transaction';
+import { hideAwaitingTransactions } from '../../transaction/awaiting-callers';
 import { isolationToName, type TransactionOptions } from '../../transaction/application-transactions';
 import { knownConnection } from '../../connections/host-connection';
 import { DeliveriesOptionsError } from '../../../core/errors';
 import { afterCommit, refuseControl } from '../../transaction/late-work';
 import { rolledBackError } from '../../transaction/refusals';
 import type { Scope } from '../../transaction/scope';
-import { forgetHandOut, recordHandOut } from './typeorm-operations';
+import { forgetHandOut, recordHandOut, wrapRunner } from './typeorm-operations';
 import { replaceMethod } from '../watch';
 
 /** The part of typeorm-transactional that is used here. */
@@ -35,6 +36,8 @@ export class TypeOrmTransactional implements TransactionPackage {
   private restorers: readonly ((() => void) | undefined)[] | undefined;
   /** Undoes {@link isolateMethods}. */
   private stopIsolating: (() => void) | undefined;
+  /** Whether {@link open} is calling the package, which creates the transaction's query runner in that tick. */
+  private isOpening = false;
   /** The transactions that nested methods have joined, by the emitter of each transaction's hooks. */
   private readonly joinedByHooks = new WeakMap<object, EntityManager>();
 
@@ -77,7 +80,7 @@ export class TypeOrmTransactional implements TransactionPackage {
       const hooks = currentHooks();
       const joined = hooks && this.current();
       if (joined) this.joinedByHooks.set(hooks, joined);
-      return AdoptedTransaction.leave(() => run(...args), dataSource);
+      return hideAwaitingTransactions(() => AdoptedTransaction.leave(() => run(...args), dataSource));
     });
   }
 
@@ -104,9 +107,14 @@ export class TypeOrmTransactional implements TransactionPackage {
       if (isolation && !isDefault) await client.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
       return await work(manager);
     };
-    return withOwnStore(() =>
-      loadPackage().runInTransaction(inTransaction, { connectionName, propagation: 'REQUIRES_NEW' }),
-    );
+    this.isOpening = true;
+    try {
+      return withOwnStore(() =>
+        loadPackage().runInTransaction(inTransaction, { connectionName, propagation: 'REQUIRES_NEW' }),
+      );
+    } finally {
+      this.isOpening = false;
+    }
   }
 
   /** Shares the scope's transaction if the package has opened it, or if it is a savepoint in an adopted one. */
@@ -155,6 +163,8 @@ export class TypeOrmTransactional implements TransactionPackage {
       }),
       replaceMethod(dataSource, 'createQueryRunner', (create, args) => {
         const runner: QueryRunner = create(...args);
+        // Version 0.6 wraps the runner's `query` during its callback, and then removes any wrapper that came after it.
+        if (this.isOpening) wrapRunner(runner);
         const scope = current();
         return scope?.statements.isEnding ? waitingRunner(runner, () => afterCommit(scope)) : runner;
       }),

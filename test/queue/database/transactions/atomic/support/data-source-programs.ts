@@ -93,13 +93,24 @@ function hasRefusedSavepoint({ body = [] }: Step): boolean {
   );
 }
 
+/** If PostgreSQL refuses a RELEASE after a failed statement, TypeORM 0.3.20 rolls back the outer transaction too. */
+function mayHaveRefusedRelease(program: Step): boolean {
+  const has = (kind: Kind, manners: readonly Manner[]): boolean =>
+    stepsOf(program).some((step) => step.kind === kind && manners.includes(step.manner));
+  const any: Manner[] = ['await', 'catch', 'void'];
+  return (has('savepoint', any) && has('fail', ['catch', 'void'])) || (has('savepoint', ['void']) && has('fail', any));
+}
+
+const isOldestTypeOrm = !('sql' in DataSource.prototype);
+
 export function programs(hasPackage: boolean): fc.Arbitrary<Step> {
   const weights = { ...actions, ...blocks, ...(hasPackage && methods) };
   const roots: Kind[] = ['direct', 'direct', 'recorder', ...(hasPackage ? (['method'] as const) : [])];
   return fc
     .oneof(...roots.map((kind) => bodies(weights, [kind]).map((body): Step => ({ kind, manner: 'catch', body }))))
     .filter((program) => stepsOf(program).filter(({ body }) => body).length <= maxBlocks)
-    .filter((program) => !stepsOf(program).some(hasRefusedSavepoint));
+    .filter((program) => !stepsOf(program).some(hasRefusedSavepoint))
+    .filter((program) => !(isOldestTypeOrm && mayHaveRefusedRelease(program)));
 }
 
 /** What the application saw of one step. */
