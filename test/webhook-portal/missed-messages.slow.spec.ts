@@ -3,7 +3,7 @@ import { useApp } from '../support/fixture';
 import { longOnly } from '../support/long-run';
 import { Random } from '../support/random';
 import { gate, until } from '../support/until';
-import { publish, reject } from '../support/webhooks/ordered-messages';
+import { publish, reject as rejectNamed } from '../support/webhooks/ordered-messages';
 import { open, Seen, startWithPortal } from '../support/webhooks/portal-visitor';
 import { type Customer, idsAt } from '../support/webhooks/sender-app';
 import { hoursAgo, Incidents, listedIds, repair, settled } from './support/incidents';
@@ -32,7 +32,7 @@ describe('sending missed messages', () => {
     const list = await (await missedOf(customer)).click('Show', span);
 
     expect(await listedIds(list)).toEqual(wanted);
-    expect(list.text).toContain('Other waiting messages are still retried automatically.');
+    expect(list.text).toContain('Waiting messages outside this selection are still retried automatically.');
     repair(customer);
     const result = await settled(await list.click('Send the 2 missed messages now'));
     expect(result.text).toContain('All 2 missed messages were accepted.');
@@ -91,7 +91,7 @@ describe('sending missed messages', () => {
 
   it('names an earlier message that blocks the listed ones', async () => {
     const customer = await sender().customer({ ordered: true });
-    reject(customer, 'a1');
+    rejectNamed(customer, 'a1');
     const [first, second] = await publish(sender(), customer, 'a1', 'a2');
     await until('the second is blocked', async () => (await conditionOf(customer)).blocked === 1);
     const [earlier] = await play().backdate(customer, [first!], timeOf(hoursAgo(5)));
@@ -222,7 +222,7 @@ describe('after unsubscribing from a rejected type', () => {
   it.each([false, true])('those that fell due meanwhile are missed again (in order: %s)', async (ordered) => {
     const customer = await sender().customer({ ordered });
     const { own, id, receiver } = customer;
-    reject(customer, 'a1', 'a2', 'b1');
+    rejectNamed(customer, 'a1', 'a2', 'b1');
     const ids = await publish(sender(), customer, 'a1', 'a2', 'b1');
     await until('both subjects have failed', () => receiver.arrivals.length >= 2);
     await own.update(id, { eventTypes: ['order.refunded'] });

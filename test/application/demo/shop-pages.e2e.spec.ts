@@ -333,7 +333,8 @@ describeInBrowser('a visitor of the shop', () => {
       `new Promise((done) => updates.addEventListener('message', ({ data }) => data.includes('ord_${newer}') && done()))`,
     );
     await page.mouse.up();
-    await page.getByRole('heading', { name: pressed! }).waitFor({ timeout: 20_000 });
+    await page.waitForURL(/shop\/orders/);
+    expect(await page.textContent('h1')).toContain(pressed);
   });
 
   it('loses no press and no focus while the page updates', async () => {

@@ -59,7 +59,7 @@ export async function pressLiveControls(frame: Frame, parts = '[data-live]') {
   const lost: string[] = [];
   for (let nth = 0; nth < (await controls.count()); nth += 1) {
     await controls.nth(nth).hover();
-    const control = (await controls.nth(nth).elementHandle())!;
+    const control = await controls.nth(nth).elementHandle();
     const name = ((await control.getAttribute('aria-label')) ?? (await control.textContent()))!.trim();
     const isSelect = await control.evaluate((element) => (element as any).matches('select'));
     await control.evaluate((element, selector) => {

@@ -283,7 +283,7 @@ export const english = {
   openMissed: 'Send missed messages',
   showSelection: 'Show',
   createdSpanHint: 'The times select messages by when they were created.',
-  othersStillWait: 'Other waiting messages are still retried automatically.',
+  othersStillWait: 'Waiting messages outside this selection are still retried automatically.',
   blockedByUnlisted: {
     one: '{count} of these messages waits for an earlier one that is not in this list: {messages}',
     other: '{count} of these messages wait for earlier ones that are not in this list, beginning with {messages}',

@@ -154,7 +154,7 @@ describe('the portal', () => {
 
     expect(forLater.html).not.toContain('margin');
     expect(removed.html).not.toContain('margin');
-    expect(removed.text).toContain('Its endpoints have been removed.');
+    expect(removed.text).toContain('Accepted by an endpoint that was removed later.');
     const asCustomer = sender.webhooks.of(tenant, { limited: true });
     expect((await asCustomer.message(message)).body).toBeUndefined();
     expect((await own.message(message)).body).toContain('margin');

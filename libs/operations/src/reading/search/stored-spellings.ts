@@ -98,7 +98,9 @@ export class StoredSpellings {
   /** Returns the recent subjects that a searched text may mean, the most likely first. */
   async suggestSubjects(text: string): Promise<string[]> {
     // Channels with their own search keep the subjects of their messages themselves.
-    const channels = this.channels.describedNames().filter((channel) => this.channels.getDescriber(channel)?.find);
+    const channels = this.channels
+      .describedNames()
+      .filter((channel) => this.channels.getDescriber(channel)?.find !== undefined);
     const described = await this.readNewest(channels.map((channel) => ({ channel })));
     const subjects = [
       ...(await this.readSubjectsContaining(text)),
