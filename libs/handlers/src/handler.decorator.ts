@@ -19,8 +19,8 @@ export interface Handling<Tx = undefined> {
   /** The transaction that commits together with the delivery's success, if the handler has `transactional: true`. */
   readonly tx: Tx;
   /**
-   * Aborts after `sendTimeout`, and at the end of the grace period when the application shuts down. A handler that may
-   * have stopped because of this runs again, unless it returns an outcome such as `succeeded()`.
+   * Aborts after `sendTimeout`, at a cancel, and at the end of the grace period when the application shuts down. A
+   * handler that may have stopped because of this runs again, unless it returns an outcome such as `succeeded()`.
    */
   readonly signal: AbortSignal;
   /** The delivery being handled. Its `id` is the same on every attempt, so it can serve as an idempotency key. */

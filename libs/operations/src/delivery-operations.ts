@@ -135,9 +135,9 @@ export class DeliveryOperations {
   }
 
   /**
-   * Cancels a pending or failed delivery. If it is being sent, the attempt can't be stopped, but its outcome is
-   * dropped. A cancelled delivery with an ordering key can't be retried, because later ones may already have been
-   * sent.
+   * Cancels a pending or failed delivery. A running handler's signal aborts, and other attempts go on. The outcome is
+   * dropped either way. A cancelled delivery with an ordering key can't be retried, because later ones may already have
+   * been sent.
    *
    * @param options.restartAgeBehind also restart the `maxAge` of the deliveries that waited behind it in its ordering
    *   key

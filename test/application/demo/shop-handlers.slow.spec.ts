@@ -65,6 +65,21 @@ it('emails the orders of the last day on request, and once a day', async () => {
   expect(sink.arrivals[1]!.text).toMatch(/the day that ended on .* 06:00/);
 });
 
+it('stops an export when it is cancelled, and writes no further order', async () => {
+  const { module, tester, accountId } = await start(OrderExport, ExportFiles);
+  await fixture.database.query(`INSERT INTO orders (account_id, item) SELECT $1, 'a lamp' FROM generate_series(1, 3)`, [
+    accountId,
+  ]);
+  const exports = module.get(OrderExport);
+  const eventId = await exports.start();
+  const writes = jest
+    .spyOn(module.get(ExportFiles), 'write')
+    .mockImplementation(() => exports.cancel(eventId).then(() => 0));
+
+  expect(await tester.drain()).toMatchObject([{ outcome: 'lost' }]);
+  expect([(await exports.find(eventId)).status, writes.mock.calls.length]).toEqual(['cancelled', 1]);
+});
+
 it('exports each order once, although an attempt fails after it has written a part', async () => {
   const { module, tester, accountId } = await start(OrderExport, ExportFiles);
   const place = (items: string[]) =>

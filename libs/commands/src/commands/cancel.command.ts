@@ -33,7 +33,7 @@ export class CancelCommand extends RetryOrCancelCommand {
     const { channel } = await operations.show(id);
     return {
       done,
-      words: `${words} It was ${hasHandlers(channel) ? 'running and may still finish' : 'being sent and may still arrive'}.`,
+      words: `${words} It was ${hasHandlers(channel) ? 'running, and was told to stop' : 'being sent and may still arrive'}.`,
     };
   }
 

@@ -27,6 +27,8 @@ export interface BatchResult {
   readonly changed: readonly string[];
   /** Channels in which deliveries may have become due. */
   readonly channels: readonly string[];
+  /** Whether one of the changed deliveries was being sent. */
+  readonly wasInFlight: boolean;
   /** Ids of deliveries that another session has locked. */
   readonly busy: readonly string[];
   /** The number of deliveries of a `send` that had succeeded before their turn. They count as sent. */
@@ -74,6 +76,7 @@ export function changeSql(schema: string, change: BatchChange): Statement {
 WITH ${steps.join(', ')}
 SELECT to_jsonb(ARRAY (SELECT id FROM changed)) AS changed,
        to_jsonb(ARRAY (SELECT DISTINCT channel FROM changed)) AS channels,
+       EXISTS (SELECT FROM changed WHERE in_flight) AS "wasInFlight",
        to_jsonb(ARRAY (
               SELECT d.id FROM ${schema}.deliveries d
                WHERE d.id = ANY (${ids}) AND ${matches} AND d.id NOT IN (SELECT id FROM locked))) AS busy,

@@ -163,6 +163,7 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
       }
       throw error;
     });
+    if (taken?.kind === 'cancel' && done?.wasInFlight) this.wakeUps.cancelled();
     for (const channel of done?.channels ?? []) this.wakeUps.changed(channel);
     return done?.changed.length;
   }
@@ -235,7 +236,7 @@ function lockRetryDelayMs({ batchSize, result: { busy } }: FinishedStep): number
 }
 
 /** The result of a step that had no deliveries to change. */
-const emptyBatchResult: BatchResult = { changed: [], channels: [], busy: [], arrived: 0 };
+const emptyBatchResult: BatchResult = { changed: [], channels: [], wasInFlight: false, busy: [], arrived: 0 };
 
 /** Returns the values of {@link storeProgressSql} for a step of an operation. */
 function progressValues(

@@ -156,6 +156,7 @@ export class OneDelivery {
       restartAgeBehind ? 0 : changeTimeoutMs,
       afterSkip,
     );
+    if (row.in_flight) this.wakeUps.cancelled();
     if (row.ordering_key !== null) this.wakeUps.changed(row.channel);
     return {
       was: row.status,

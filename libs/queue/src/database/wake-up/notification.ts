@@ -4,11 +4,11 @@ import type { DueWork } from '../../core/delivery/due-work';
 import { type ClaimPath, claimPaths } from '../../core/delivery/row';
 
 /**
- * A message between processes: deliveries are due, or a listener pings its own connection. All releases read a ping as
- * `probe`.
+ * A message between processes: deliveries are due or were cancelled in flight, or a listener pings its own connection.
+ * All releases read a ping as `probe`. Those before 3.0.0 ignore `cancelled`, but wake all workers without `work`.
  */
 export type Notification =
-  | { readonly from: string; readonly work: readonly DueWork[] | 'any' }
+  | { readonly from: string; readonly work: readonly DueWork[] | 'any'; readonly cancelled?: true }
   | { readonly from: string; readonly probe: number };
 
 /**
@@ -30,7 +30,7 @@ export function notificationChannel(schema: string): string {
  */
 export function encodeNotification(notification: Notification): string {
   const text = JSON.stringify(notification);
-  return Buffer.byteLength(text) <= maxPayloadBytes ? text : JSON.stringify({ from: notification.from, work: 'any' });
+  return Buffer.byteLength(text) <= maxPayloadBytes ? text : JSON.stringify({ ...notification, work: 'any' });
 }
 
 /**
@@ -40,11 +40,17 @@ export function encodeNotification(notification: Notification): string {
 export function decodeNotification(payload: string | undefined): Notification {
   const wakeAll: Notification = { from: '', work: 'any' };
   try {
-    const parsed = JSON.parse(payload ?? '') as Partial<Record<'from' | 'work' | 'probe', unknown>> | null;
+    const parsed = JSON.parse(payload ?? '') as Partial<
+      Record<'from' | 'work' | 'probe' | 'cancelled', unknown>
+    > | null;
     if (typeof parsed?.from !== 'string') return wakeAll;
-    const { from, probe, work } = parsed;
+    const { from, probe, work, cancelled } = parsed;
     if (typeof probe === 'number') return { from, probe };
-    return { from, work: Array.isArray(work) && work.every(isDueWork) ? work : 'any' };
+    return {
+      from,
+      work: Array.isArray(work) && work.every(isDueWork) ? work : 'any',
+      ...(cancelled === true && { cancelled }),
+    };
   } catch {
     return wakeAll;
   }

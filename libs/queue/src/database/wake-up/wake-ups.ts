@@ -43,6 +43,8 @@ export const notifySql = `SELECT set_config('synchronous_commit', 'off', true), 
 class Notifier {
   /** The due deliveries that the next notification announces. */
   private readonly pending = new DueWorkSum();
+  /** Whether the next notification announces a cancel. */
+  private hasPendingCancel = false;
   /** How many commits the next notification combines. */
   private pendingCommits = 0;
   /** When the pauses for all notifications so far are over, by `performance.now()`. */
@@ -63,7 +65,13 @@ class Notifier {
     if (work.length === 0) return;
     this.pendingCommits += 1;
     this.pending.add(work);
-    if (!this.timer && !this.sending) inOwnContext(() => this.send());
+    this.sendUnlessPaused();
+  }
+
+  /** Notifies other processes that a delivery in flight was cancelled: now, or after the current pause. */
+  announceCancel(): void {
+    this.hasPendingCancel = true;
+    this.sendUnlessPaused();
   }
 
   /** Runs NOTIFY with this payload now, regardless of pauses. */
@@ -73,7 +81,7 @@ class Notifier {
 
   /** Sends pending notifications. Resolves when they are sent, or could not be sent. */
   async flush(): Promise<void> {
-    while (this.sending || !this.pending.isEmpty) {
+    while (this.sending || this.hasPending) {
       clearTimeout(this.timer);
       if (!this.sending) this.send();
       await this.sending;
@@ -81,12 +89,21 @@ class Notifier {
     clearTimeout(this.timer);
   }
 
+  private get hasPending(): boolean {
+    return this.hasPendingCancel || !this.pending.isEmpty;
+  }
+
+  private sendUnlessPaused(): void {
+    if (!this.timer && !this.sending) inOwnContext(() => this.send());
+  }
+
   /** Sends all pending work in one notification, and then begins a pause. */
   private send(): void {
     const work = this.pending.take();
     const pauseMs = Math.min(maxNotifyPauseMs, Math.max(notifyPauseMs, this.pendingCommits));
     this.pendingCommits = 0;
-    const payload = encodeNotification({ from: this.from, work });
+    const payload = encodeNotification({ from: this.from, work, ...(this.hasPendingCancel && { cancelled: true }) });
+    this.hasPendingCancel = false;
     this.sending = this.notify(payload)
       // If this fails, polls find the deliveries.
       .then(
@@ -106,7 +123,7 @@ class Notifier {
     this.pausedUntil = Math.max(this.pausedUntil, now - burstCreditMs) + pauseMs;
     const sendPending = (): void => {
       this.timer = undefined;
-      if (!this.pending.isEmpty) this.send();
+      if (this.hasPending) this.send();
     };
     if (this.pausedUntil <= now) sendPending();
     else this.timer = setTimeout(sendPending, this.pausedUntil - now).unref();
@@ -157,6 +174,8 @@ export class WakeUps {
   private stopped = false;
   /** Called at the start of {@link stop}, to report the last commits. */
   beforeStop: (() => Promise<void>) | undefined;
+  /** Called when this process or another may have cancelled a delivery in flight. */
+  onCancel: (() => void) | undefined;
 
   constructor(database: WorkerDatabase, queue: Queue) {
     const { schema, listen } = queue.options;
@@ -196,8 +215,16 @@ export class WakeUps {
     if (!this.listen || this.stopped) return;
     const onNotification = (notification: Notification): void => {
       if (notification.from === this.senderId || !('work' in notification)) return;
+      if (notification.cancelled) this.onCancel?.();
       if (notification.work === 'any') wakeAll();
       else for (const work of notification.work) wakeFor(work, true);
+    };
+    let hasListened = false;
+    const onListening = (): void => {
+      // A cancel may have been announced while the connection was down.
+      if (hasListened) this.onCancel?.();
+      hasListened = true;
+      wakeAll();
     };
     this.listener = new Listener(
       this.listen,
@@ -205,7 +232,7 @@ export class WakeUps {
       this.senderId,
       (payload) => this.notifier.notify(payload),
       onNotification,
-      wakeAll,
+      onListening,
       this.pace,
     );
     this.listener.start();
@@ -269,6 +296,15 @@ export class WakeUps {
    */
   changed(channel: string): void {
     this.committed(claimPaths.map((path) => ({ channel, path, count: Number.MAX_SAFE_INTEGER })));
+  }
+
+  /**
+   * Tells all processes that a delivery in flight was cancelled, so that its worker aborts it. Call it after the
+   * commit.
+   */
+  cancelled(): void {
+    this.onCancel?.();
+    if (this.listen && !this.stopped) this.notifier.announceCancel();
   }
 
   /** Sends the last notifications, and stops listening. */

@@ -38,10 +38,10 @@ const newestChanged = `
    ORDER BY channel, ordering_key, ordinal DESC`;
 
 /**
- * Common table expressions that cancel the deliveries in `locked`. An attempt in flight can't be stopped. Its token is
- * removed, so that its outcome is dropped, and an ordered delivery blocks its key until the lease ends. The attempt's
- * row is inserted here, because its worker won't do it: `cancelled`, or `crashed` if the lease had already expired. A
- * cancelled delivery of a `latestOnly` key replaces the older ones, of which one would otherwise run.
+ * Common table expressions that cancel the deliveries in `locked`. An attempt in flight loses its token, so that its
+ * outcome is dropped, and an ordered delivery blocks its key until the lease ends. The attempt's row is inserted here,
+ * because its worker won't do it: `cancelled`, or `crashed` if the lease had already expired. A cancelled delivery of a
+ * `latestOnly` key replaces the older ones, of which one would otherwise run.
  *
  * @param error SQL for a new `last_error`, or null
  */

@@ -154,8 +154,9 @@ export class AttemptRunner {
     const result = refusal ?? (await this.perform(call));
     if (waitlistMoved) await waitlistMoved;
     this.admission.release(call, result);
-    const finished = await this.finisher.finish(call, result, afterwards);
     const returning = returningOf(result);
+    if (call.lease.isLost) await this.parts.cancels.endLeases(call.claims, returning);
+    const finished = await this.finisher.finish(call, result, afterwards);
     if (returning && afterwards !== 'report') await keepSlotWhileSending(call, returning);
     return finished;
   }
@@ -170,13 +171,15 @@ export class AttemptRunner {
     const timeoutMs = Math.min(lease.attemptTimeoutMs(), Math.max(1, untilDeadlineMs));
 
     this.batchedCount += call.others.length;
+    this.parts.cancels.watch(call);
     const sent = await send(call, timeoutMs, this.shutdown, this.parts.errorDetails);
+    this.parts.cancels.unwatch(call);
     this.batchedCount -= call.others.length;
 
     const times = { took: databaseNow(first) - startedAt, endedAt: performance.now() };
     if (!lease.isProlonged) slot?.sent(speedSampleMs(channel, sent.outcome, times.took), call.others, sent.outcome);
     if (mustRunAgain(call, sent)) return { type: 'requeued' };
-    this.batches.learnFrom(call, sent);
+    if (!lease.isLost) this.batches.learnFrom(call, sent);
     const type = isInconclusive(call, sent) ? 'inconclusive' : 'outcomes';
     const { outcomes, listedErrors, returning, isStored } = sent;
     return { type, outcomes, listedErrors, returning, isStored, startedAt, times };

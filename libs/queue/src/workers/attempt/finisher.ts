@@ -7,6 +7,7 @@ import type { AroundCallback } from '../../database/clients/application-pool';
 import type { Queue } from '../../database/queue';
 import type { Reactions } from '../../recording/reactions/reactions';
 import type { Call } from '../send/call';
+import type { Cancels } from '../send/cancels';
 import type { Thrown } from '../../core/thrown/describe-thrown';
 import { describeThrown } from '../../core/thrown/describe-thrown';
 import { decideSettlement, maxHoldMs, minRetryDelayMs, type Settlement } from '../settle/decide-settlement';
@@ -42,6 +43,7 @@ export type FinishedDelivery = DeliveredByHand & { readonly next?: Claim | undef
 export interface FinisherParts {
   readonly claimer: Claimer;
   readonly settler: Settler;
+  readonly cancels: Cancels;
   readonly holds: LaneHolds;
   readonly reactions: Reactions;
   /**
@@ -237,8 +239,14 @@ export class Finisher {
           settlement.status === 'cancelled' ||
           (settlement.status === 'succeeded' && afterwards !== 'chain');
         if (isOrdered(claim) && isKeyFree) this.workers.onKeyFree(call.channel.name);
-        resolve({ delivery, settlement, result: settleResult, ...(next && { next }) });
-        this.settling.end();
+        const end = (): void => {
+          resolve({ delivery, settlement, result: settleResult, ...(next && { next }) });
+          this.settling.end();
+        };
+        // A handler can return before its worker has learned of a cancel.
+        const mayBeCancelled = settleResult === 'lost' && !call.lease.isLost;
+        if (mayBeCancelled) void this.parts.cancels.endLeases([claim], result.returning).then(end);
+        else end();
       };
       if (result.isStored) return onWritten({ result: 'settled' });
       this.parts.settler.settle(this.outcomeToWrite(call, decision, result, afterwards), onWritten);

@@ -1,5 +1,6 @@
 import type { Channel } from '../../channels/registry/channel-registry';
 import { tuning } from '../../channels/registry/tuning';
+import { claimLostKind } from '../../core/delivery/outcome';
 import type { Claim } from '../../core/delivery/row';
 import type { LaneHolds } from '../../channels/pause/lane-holds';
 import { backoff, maxHoldMs, type Settlement } from '../settle/decide-settlement';
@@ -21,7 +22,8 @@ export function updateLaneHold(
   times: Pick<SendTimes, 'took'> | undefined,
   stopping: boolean,
 ): void {
-  if (delivery.lane === null || settlement.status === 'cancelled') return;
+  if (delivery.lane === null || settlement.status === 'cancelled' || settlement.attempt?.error === claimLostKind)
+    return;
   const lane = { channel: channel.name, lane: delivery.lane };
   const succeeded = settlement.status === 'succeeded';
   // A number is the code of a response, which a busy process may just have read late.

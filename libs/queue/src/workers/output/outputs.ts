@@ -116,7 +116,11 @@ function storeOutput(state: OutputState, json: string): Promise<void> {
   }
   if (!state.output) {
     const claim = call.first;
-    const output = new AttemptOutput(claim.delivery.id, (newest) => writes.load({ claim, json: newest }));
+    const output = new AttemptOutput(claim.delivery.id, async (newest) => {
+      const result = await writes.load({ claim, json: newest });
+      if (result === 'gone') call.lease.lose();
+      return result;
+    });
     void endOfAttempt(attempt).then(() => output.stop());
     state.output = output;
   }

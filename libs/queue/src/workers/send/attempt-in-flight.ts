@@ -163,7 +163,7 @@ function startPendingTimers(): void {
 
 /**
  * The abort reason of an attempt's signal. `kind` is `timeout` at the deadline, `shutdown` at the end of the shutdown
- * grace period, and `claim_lost` if the lease of a long attempt could not be renewed.
+ * grace period, and `claim_lost` if the delivery was cancelled or its lease could not be renewed.
  */
 export class AttemptAbortedError extends Error {
   readonly code = 'DELIVERIES_ATTEMPT_ABORTED';

@@ -34,7 +34,7 @@ export interface LeaseServices {
  * claimed later and renewed together with it.
  */
 export class Lease {
-  /** Whether a renewal has found that the first delivery was cancelled or taken over. */
+  /** Whether the first delivery is known to be cancelled or taken over. */
   isLost = false;
   /** Whether the attempt goes on after its timeout, without a slot, for work that can't be aborted. */
   isProlonged = false;
@@ -48,6 +48,8 @@ export class Lease {
   private renewing: Promise<void> | undefined;
   /** The timer of the next renewal. Undefined while the lease is not being renewed. */
   private renewalTimer: NodeJS.Timeout | undefined;
+  /** Aborts the attempt. Undefined before it has begun, and after it was aborted or has ended. */
+  private onLost: (() => void) | undefined;
   /** The channel, with the settings of the call's lane. */
   private readonly channel: Channel;
 
@@ -82,6 +84,7 @@ export class Lease {
 
   /** Plans the next renewal, after a quarter of the time that is left, if the attempt may outlast the lease. */
   keep(onLost: () => void): void {
+    this.onLost = onLost;
     if (!this.isProlonged && !this.mayBeOutlasted) return;
     const minDelayMs = this.isProlonged ? minProlongedRenewalMs : 0;
     const delayMs = Math.max(minDelayMs, Math.min(this.left(), this.channel.lease) / 4);
@@ -121,10 +124,17 @@ export class Lease {
     if (isExtended) this.renewedAt = askedAt + remainingMs;
   }
 
+  /** Aborts the attempt before the next renewal would, because its claim has turned out to be gone. */
+  lose(): void {
+    this.isLost = true;
+    this.onLost?.();
+  }
+
   /** Stops renewing the lease. The lease in the database stays as it is. */
   release(): void {
     clearTimeout(this.renewalTimer);
     this.renewalTimer = undefined;
+    this.onLost = undefined;
   }
 
   /** Logs a warning that the channel or handler is still running after its timeout. */

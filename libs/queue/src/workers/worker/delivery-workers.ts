@@ -90,8 +90,10 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       handlers,
       preparer,
       wake: () => this.wake(),
+      announceHandlers: () => wakeUps.changed(handlersChannel),
       prepareIncoming: (channel) => this.prepareIncoming(channel),
     });
+    wakeUps.onCancel = () => this.parts.cancels.checkAll();
     this.workers = new WorkerSet(this.parts, wakeUps);
     this.polls = new PollScheduler(queue, (channel) => void this.poll(channel));
     // A process finds the mark late if it was frozen or cut off while production marked the tables.

@@ -13,6 +13,7 @@ import type { RunnerParts } from '../attempt/attempt-runner';
 import { Claimer } from '../claim/claimer';
 import { HandlerSeats } from '../limits/handler-seats';
 import { SoloGate } from '../limits/solo-gate';
+import { Cancels } from '../send/cancels';
 import { Settler } from '../settle/settler';
 import { Waitlists } from '../tenant-rates/waitlists';
 
@@ -32,6 +33,8 @@ interface WorkerWiring {
   readonly preparer: Preparer;
   /** Makes all workers claim now. */
   readonly wake: () => void;
+  /** Makes the workers of all processes look for due deliveries of handlers. */
+  readonly announceHandlers: () => void;
   /** Starts preparing a channel's incoming deliveries. */
   readonly prepareIncoming: (channel: string) => void;
 }
@@ -53,6 +56,7 @@ export function createWorkerParts(wiring: WorkerWiring): WorkerParts {
   return {
     claimer,
     settler,
+    cancels: new Cancels(database, wiring.announceHandlers),
     holds,
     handlers,
     backlog: new BacklogCheck(database, handlers, preparer, prepareIncoming),
