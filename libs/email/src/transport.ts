@@ -71,6 +71,8 @@ export interface PreparedEmail {
    * emails of all others.
    */
   readonly hasOwnSender: boolean;
+  /** How many further recipients were left out, because their addresses are malformed. */
+  readonly droppedCopies?: number;
   send(context: TransportContext): Promise<TransportResult>;
   /** Closes the email's open streams. It is called instead of `send` if the email has to wait. */
   discard?(): void;

@@ -108,8 +108,11 @@ export {
 // What is stored for emails and webhooks
 export {
   addressSubject,
+  copyLostReason,
   emailExpiredReason,
   isAddressSubject,
+  isSkipReason,
+  type QueuedEmailAccess,
   queuedEmailHandler,
   queuedEmailLabelSql,
   queuedEmailType,
@@ -370,6 +373,7 @@ export {
   readWithClaim,
   storedNumberOf,
 } from './workers/send/running-attempt';
+export { noteLostCopy } from './workers/send/lost-copy';
 export { adviceForThrownOutcome } from './workers/send/thrown-outcome';
 export { TransactionalSends } from './workers/send/transactional-sends';
 

@@ -13,7 +13,14 @@ import {
   type Duration,
   UnknownChannelError,
 } from '../../deliveries/src';
-import { channelOptionsOf, handlersChannel, incomingOf, type QueueSeam, shownTenantOf } from '../../queue/src';
+import {
+  channelOptionsOf,
+  handlersChannel,
+  incomingOf,
+  isSkipReason,
+  type QueueSeam,
+  shownTenantOf,
+} from '../../queue/src';
 import type { Type } from '@nestjs/common';
 import type { ModuleRef } from '@nestjs/core';
 import { emptyTables } from './empty-tables';
@@ -373,7 +380,7 @@ function toPlayedAttempt({ delivery, settlement, result }: DeliveredByHand): Pla
   if (result === 'postponed') return { delivery, outcome: result };
   if (!settlement || result !== 'settled') return { delivery, outcome: 'lost' };
   const { status, attempt } = settlement;
-  const outcomes = { pending: 'retried', succeeded: attempt ? 'skipped' : 'succeeded' } as const;
+  const outcomes = { pending: 'retried', succeeded: isSkipReason(attempt?.error) ? 'skipped' : 'succeeded' } as const;
   const outcome = status === 'failed' || status === 'cancelled' ? status : outcomes[status];
   return attempt ? { delivery, outcome, error: attempt.error } : { delivery, outcome };
 }

@@ -233,7 +233,7 @@ it('counts an email as sent if only a deferred copy is left when it expires', as
   expect((await tester.drain())[0]).toMatchObject({ outcome: 'retried', error: 'copy_deferred' });
   await tester.clock.advance('6m');
   await tester.drain();
-  expect(await fixture.deliveries()).toMatchObject([{ status: 'succeeded', error: null }]);
+  expect(await fixture.deliveries()).toMatchObject([{ status: 'succeeded', error: 'copy_lost' }]);
   expect(relay.received(ada)).toHaveLength(1);
 });
 

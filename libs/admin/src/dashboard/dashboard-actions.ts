@@ -1,5 +1,11 @@
 import { Injectable } from '@nestjs/common';
-import { DeliveryStateError, type DeliveryStatus, hasHandlers, InvalidRequestError } from '../../../queue/src';
+import {
+  copyLostReason,
+  DeliveryStateError,
+  type DeliveryStatus,
+  hasHandlers,
+  InvalidRequestError,
+} from '../../../queue/src';
 import {
   type DeliveryConditions,
   DeliveryFinder,
@@ -266,6 +272,7 @@ export class DashboardActions {
     }
     // A delivery also succeeds if its channel skips it.
     const { lastError } = delivery;
+    if (lastError === copyLostReason) return { tone: 'plain', text: ['The email was sent, but a copy was lost.'] };
     return lastError === null
       ? { tone: 'good', text: [handler ? `${handler} succeeded.` : `${name} accepted the delivery.`] }
       : { tone: 'plain', text: [`${handler ?? 'The channel'} skipped the delivery: ${lastError}.`] };

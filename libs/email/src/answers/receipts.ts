@@ -1,7 +1,9 @@
 import type { Outcome } from '../../../deliveries/src';
 
-/** The ids of an email that a transport has accepted, which handlers of `emailSent` get. */
-export type EmailReceipt = Readonly<Record<'messageId' | 'providerId', string | null>>;
+/** What handlers of `emailSent` learn about an email that a transport has accepted. */
+export type EmailReceipt = Readonly<
+  Record<'messageId' | 'providerId', string | null> & Partial<Record<'lostCopies' | 'deferredCopies', number>>
+>;
 
 /**
  * The receipt of each success that stands for a transport's acceptance. A handler's own `succeeded()` has none. It is
@@ -25,6 +27,19 @@ export function acceptedWith(messageId: string | undefined, providerId: string |
   const outcome: Outcome = { type: 'succeeded' };
   receiptsByOutcome.set(outcome, receiptWith(messageId, providerId));
   return outcome;
+}
+
+/** Returns a receipt that also counts the copies that have not arrived, if there are any. */
+export const withCopyCounts = (receipt: EmailReceipt, lostCopies: number, deferredCopies = 0): EmailReceipt => ({
+  ...receipt,
+  ...(lostCopies > 0 && { lostCopies }),
+  ...(deferredCopies > 0 && { deferredCopies }),
+});
+
+/** Adds the number of lost copies to the receipt of a success, if it has one. */
+export function countLostCopies(outcome: Outcome, lostCopies: number): void {
+  const receipt = receiptsByOutcome.get(outcome);
+  if (receipt) receiptsByOutcome.set(outcome, withCopyCounts(receipt, lostCopies));
 }
 
 /** Returns the receipt of a result of {@link acceptedWith}, and undefined for any other outcome. */

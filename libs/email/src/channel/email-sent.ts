@@ -24,6 +24,13 @@ export function emailSent<Payload>(
   readonly messageId: string | null;
   /** The id that the provider's API has returned. Null over SMTP. */
   readonly providerId: string | null;
+  /** How many further recipients were refused, or have a malformed address. Missing if none. */
+  readonly lostCopies?: number;
+  /**
+   * How many further recipients the relay has deferred. Their copies are retried, and can still be lost. Missing if
+   * none.
+   */
+  readonly deferredCopies?: number;
 }> {
   return new ReactionEvent(event, handler, 'emailSent');
 }

@@ -6,9 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { type Attempt, type Outcome, retry, succeeded } from '../../../deliveries/src';
 import { DeliveriesLogger } from '../../../options/src';
-import { copyDeferredKind, QueueSeam } from '../../../queue/src';
+import { copyDeferredKind, noteLostCopy, QueueSeam } from '../../../queue/src';
 import { verdictOf } from '../answers/results';
-import { type EmailReceipt, receiptWith } from '../answers/receipts';
+import { countLostCopies, type EmailReceipt, receiptWith, withCopyCounts } from '../answers/receipts';
 import type { PreparedEmail, TransportContext, TransportResult } from '../transport';
 import { type AddressKeys, recipientDigests } from './recipient-digests';
 import { optionsToken } from '../tokens';
@@ -19,8 +19,8 @@ interface EmailProgress {
   readonly finished: readonly string[];
   /** Set once the first recipient has the email: when a recipient was last finished, in ms since 1970. */
   readonly copiesSince?: number;
-  /** Always set with `copiesSince`, because a worker of 1.9.0 gives the copies up after ten minutes without it. */
-  readonly keepsCopies?: true;
+  /** How many of the finished recipients were refused. */
+  readonly refusedCopies?: number;
 }
 
 /** The delay before a failed write of an email's progress is repeated. */
@@ -50,7 +50,7 @@ export class RecipientTracker {
     send: (email: PreparedEmail) => Promise<Outcome>,
   ): Promise<Outcome> {
     attemptsWithEmail.add(attempt);
-    if (email.recipients.length === 1) return send(email);
+    if (email.recipients.length === 1) return withLostCopies(attempt, await send(email), email.droppedCopies ?? 0);
     const progress = await this.readProgress(attempt).catch((error: unknown) => {
       email.discard?.();
       throw error;
@@ -59,7 +59,8 @@ export class RecipientTracker {
       digestsOf: (address) => recipientDigests(id, address, this.options.encryptionKeys),
       store: (next, receipt) => this.store(attempt, next, receipt),
     });
-    return tracked.outcomeAfter(await send({ ...email, send: (context) => tracked.send(context) }));
+    const outcome = tracked.outcomeAfter(await send({ ...email, send: (context) => tracked.send(context) }));
+    return withLostCopies(attempt, outcome, tracked.lostCopies);
   }
 
   /**
@@ -74,6 +75,7 @@ export class RecipientTracker {
       const next = outcomeOfCopies(outcome);
       if (next.type === 'succeeded') {
         logger.warn(`Delivery ${id}: its deferred copies are given up, because this attempt had no email to send.`);
+        noteLostCopy(attempt);
       }
       return next;
     };
@@ -92,6 +94,7 @@ export class RecipientTracker {
     const progress = attempt.number === 1 ? undefined : await this.readProgress(attempt);
     if (progress?.copiesSince === undefined) return skip;
     logger.warn(`Delivery ${id}: its deferred copies are given up, because the email has expired.`);
+    noteLostCopy(attempt);
     return succeeded();
   }
 
@@ -126,6 +129,10 @@ class TrackedAttempt {
   private deferredCopies: readonly string[] = [];
   /** Whether this attempt has finished copies that it could not store, so that a retry would repeat them. */
   private hasUnstoredCopies = false;
+  /** How many copies the relay has refused in this attempt and the earlier ones. */
+  private refusedCount: number;
+  /** How many deferred copies this attempt has given up. */
+  private givenUpCount = 0;
 
   constructor(
     private readonly id: string,
@@ -133,7 +140,14 @@ class TrackedAttempt {
     /** The progress that is stored. */
     private progress: EmailProgress,
     private readonly progressStore: ProgressStore,
-  ) {}
+  ) {
+    this.refusedCount = progress.refusedCopies ?? 0;
+  }
+
+  /** How many further recipients will never get the email. */
+  get lostCopies(): number {
+    return (this.email.droppedCopies ?? 0) + this.refusedCount + this.givenUpCount;
+  }
 
   /** Sends to the open recipients. If another attempt may follow, it stores who is finished before it returns. */
   async send(context: TransportContext): Promise<TransportResult> {
@@ -147,6 +161,7 @@ class TrackedAttempt {
     const { split } = verdictOf(result);
     const { finished = [], refusedCopies = [], deferredCopies = [] } = split ?? {};
     this.deferredCopies = deferredCopies;
+    this.refusedCount += refusedCopies.length;
     logLostCopies(this.id, refusedCopies);
     const isAccepted = result.outcome?.type === 'succeeded';
     if (finished.length === 0 || (isAccepted && deferredCopies.length === 0)) return result;
@@ -154,9 +169,11 @@ class TrackedAttempt {
     const hasOnlyCopies = isAccepted || this.hasOnlyCopies;
     const next: EmailProgress = {
       finished: [...known, ...finished.map((address) => progressStore.digestsOf(address)[0]!)],
-      ...(hasOnlyCopies && { copiesSince: Date.now(), keepsCopies: true }),
+      ...(hasOnlyCopies && { copiesSince: Date.now() }),
+      ...(this.refusedCount > 0 && { refusedCopies: this.refusedCount }),
     };
-    const isStored = await progressStore.store(next, receiptWith(this.email.messageId, result.providerId));
+    const receipt = receiptWith(this.email.messageId, result.providerId);
+    const isStored = await progressStore.store(next, withCopyCounts(receipt, this.lostCopies, deferredCopies.length));
     if (isStored) this.progress = next;
     else this.hasUnstoredCopies = this.hasOnlyCopies;
     return result;
@@ -166,20 +183,35 @@ class TrackedAttempt {
   outcomeAfter(outcome: Outcome): Outcome {
     const isAccepted = outcome.type === 'succeeded';
     if (!this.hasOnlyCopies) {
-      if (isAccepted) logLostCopies(this.id, this.deferredCopies);
+      if (isAccepted) this.giveUp(this.deferredCopies);
       return outcome;
     }
     const hasDeferredCopies = isAccepted && this.deferredCopies.length > 0;
     const wanted = hasDeferredCopies ? retry(copyDeferredKind) : outcome;
     const next = this.hasUnstoredCopies ? succeeded() : outcomeOfCopies(wanted);
     const cause = 'kind' in outcome ? outcome.kind : outcome.type;
-    if (next.type === 'succeeded') logLostCopies(this.id, isAccepted ? this.deferredCopies : [cause]);
+    if (next.type === 'succeeded') this.giveUp(isAccepted ? this.deferredCopies : [cause]);
     return next;
+  }
+
+  /** Gives up the copies that have met these errors. */
+  private giveUp(codes: readonly string[]): void {
+    this.givenUpCount += codes.length;
+    logLostCopies(this.id, codes);
   }
 
   private get hasOnlyCopies(): boolean {
     return this.progress.copiesSince !== undefined;
   }
+}
+
+/** Returns the outcome of an attempt. If it is a success with lost copies, operators and `emailSent` learn of them. */
+function withLostCopies(attempt: Attempt, outcome: Outcome, lostCopies: number): Outcome {
+  if (outcome.type === 'succeeded' && lostCopies > 0) {
+    noteLostCopy(attempt);
+    countLostCopies(outcome, lostCopies);
+  }
+  return outcome;
 }
 
 /** Returns the outcome of an attempt after which the first recipient has the email. Nothing can fail it then. */

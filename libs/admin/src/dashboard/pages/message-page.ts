@@ -25,6 +25,7 @@ import {
   hasLatestOnlyKey,
   inboxSenderOf,
   isAddressSubject,
+  isSkipReason,
   type ReceiverState,
 } from '../../../../queue/src';
 import { handlerHref, messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
@@ -135,7 +136,8 @@ const receiverDisplayName = ({ receiver, destination }: MessageDelivery): string
   handlerOf({ ...receiver, destination }) ?? (receiver.lane === null ? (destination ?? receiver.name) : receiver.name);
 
 /** Whether a delivery succeeded and was not skipped. */
-const hasArrived = ({ status, lastError }: MessageDelivery): boolean => status === 'succeeded' && lastError === null;
+const hasArrived = ({ status, lastError }: MessageDelivery): boolean =>
+  status === 'succeeded' && !isSkipReason(lastError);
 
 /**
  * The headline that says how many receivers have a message. A receiver has it if any delivery to it arrived, even if a

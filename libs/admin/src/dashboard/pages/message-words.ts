@@ -10,7 +10,7 @@ import {
   type WithOutcome,
 } from '../../../../operations/src';
 import type { Tone } from '../../../../pages/src';
-import { hasLatestOnlyKey, skippedError, wasReplaced } from '../../../../queue/src';
+import { copyLostReason, hasLatestOnlyKey, skippedError, wasReplaced } from '../../../../queue/src';
 import { type Sentence, upcomingTime } from '../view/clock';
 import { spanText } from '../view/text';
 import { errorName, lastThrowingAttempt } from './failure-view';
@@ -62,6 +62,7 @@ export function deliveryBadgeState(delivery: BadgeFields, hindrances: Hindrances
   if (wasReplaced(delivery)) return { tone: 'plain', label: 'Replaced', detail: [] };
   if (wasFiltered(delivery)) return { tone: 'plain', label: 'Filtered', detail: [] };
   const detail = lastError === null ? [] : [statusCode ? `${lastError}, status ${statusCode}` : lastError];
+  if (status === 'succeeded' && lastError === copyLostReason) return { tone: 'warn', label: 'Succeeded', detail };
   if (status === 'succeeded') {
     return lastError === null
       ? { tone: 'good', label: 'Succeeded', detail }
@@ -148,6 +149,9 @@ export function explainDelivery(
       headline: ['This delivery was replaced by a newer one'],
       details: [`${name} only runs for the newest event of each key.`],
     };
+  }
+  if (status === 'succeeded' && lastError === copyLostReason) {
+    return { headline: ['This email was sent, but a copy was lost'], details: meaning };
   }
   if (status === 'succeeded' && lastError !== null) {
     return { headline: [headlines.skipped], details: [...meaning, headlines.whySkipped] };

@@ -80,8 +80,8 @@ function overviewStats(view: View, facts: NowFacts): Html | false {
   const note = `in the ${windowText(window)}, a few seconds behind`;
   const successes = { label: 'Succeeded', value: numberText(succeeded), note };
   const handlers = onlyHandlers(facts);
-  const expired = expiredStats(view, facts.situation);
-  if (handlers) return stats([...stateStats(view, handlers, {}), successes, ...expired]);
+  const emails = emailStats(view, facts.situation);
+  if (handlers) return stats([...stateStats(view, handlers, {}), successes, ...emails]);
   const sum = (field: 'waiting' | 'failed' | 'scheduled'): number =>
     channels.reduce((total, each) => total + each[field], 0);
   const href = (status: 'pending' | 'failed'): string =>
@@ -99,22 +99,22 @@ function overviewStats(view: View, facts: NowFacts): Html | false {
           : 'to be sent or retried',
     },
     { label: 'Failed', value: numberText(sum('failed')), href: href('failed'), note: failedRemark(channels) },
-    ...expired,
+    ...emails,
   ]);
 }
 
-/** Returns the number of the emails that expired unsent, if there are any, because they count as succeeded. */
-const expiredStats = (view: View, situation: Situation): Parameters<typeof stats>[0] =>
-  [situation, ...situation.further].flatMap(({ expired, messages }) =>
-    expired && messages
-      ? {
-          label: 'Expired unsent',
-          value: numberText(expired),
-          href: view.root + messagesHref(messages),
-          note: 'in the last 24 hours, counted as succeeded',
-        }
-      : [],
-  );
+/** Returns the numbers of the emails that expired unsent or lost a copy, because they count as succeeded. */
+const emailStats = (view: View, situation: Situation): Parameters<typeof stats>[0] =>
+  [situation, ...situation.further].flatMap(({ expired, withLostCopies, channel, messages }) => {
+    const count = expired ?? withLostCopies;
+    if (!count || !messages) return [];
+    return {
+      label: expired ? 'Expired unsent' : 'Lost a copy',
+      value: numberText(count),
+      href: view.root + messagesHref(messages),
+      note: `${expired ? '' : `of ${channel}, `}in the last 24 hours, counted as succeeded`,
+    };
+  });
 
 /**
  * The remark below the number of failed deliveries. It names those to endpoints that their customers have disabled,

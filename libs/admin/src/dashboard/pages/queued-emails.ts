@@ -6,6 +6,7 @@ import {
   emailHandlersChannel,
   eventDestination,
   isAddressSubject,
+  isSkipReason,
   parseReactionType,
   queuedEmailHandler,
   queuedEmailType,
@@ -69,7 +70,7 @@ export function queuedEmailHeadline(delivery: DeliveryDetail, now: Date): Senten
   if (status === 'succeeded' && lastError === null) {
     return ['The relay accepted this email', ...(settledAt ? [' at ', settledAt] : [])];
   }
-  if (status === 'succeeded') return ['This email was skipped'];
+  if (status === 'succeeded') return isSkipReason(lastError) ? ['This email was skipped'] : undefined;
   if (status === 'failed' && lastError === 'no_answer') return ['This email may not have been sent'];
   if (status === 'cancelled') return undefined;
   if (status === 'pending' && inFlight) return ['This email is being sent'];

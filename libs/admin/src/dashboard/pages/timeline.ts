@@ -8,7 +8,7 @@ import {
   isFilteredError,
   wasFiltered,
 } from '../../../../operations/src';
-import { queuedEmailType } from '../../../../queue/src';
+import { copyLostReason, queuedEmailType } from '../../../../queue/src';
 import { hasHandlers, replacedByPrefix } from '../../../../queue/src';
 import type { View } from '../view/view';
 import { durationText, bidiIsolated } from '../view/text';
@@ -51,6 +51,8 @@ function attemptEntry(delivery: DeliveryDetail, attempt: AttemptView): TimelineE
     return { at: startedAt, text: `Replaced by the delivery ${error.slice(replacedByPrefix.length)}` };
   }
   if (outcome === 'failed' && isFilteredError(delivery.channel, error)) return { at: startedAt, text: filteredText };
+  if (error === copyLostReason)
+    return { at: startedAt, text: 'Succeeded, but a copy was lost', tone: 'warn', durationMs };
   if (outcome === 'skipped') return { at: startedAt, text: `Skipped: ${error}`, durationMs };
   if (outcome === 'crashed') {
     const activity = isHandler ? 'running' : 'sending';

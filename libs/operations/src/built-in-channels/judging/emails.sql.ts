@@ -1,5 +1,5 @@
 import { pendingOfReceiver } from '../../../../monitoring/src';
-import { emailExpiredReason, emailHandlersChannel, queuedEmailHandler } from '../../../../queue/src';
+import { copyLostReason, emailExpiredReason, emailHandlersChannel, queuedEmailHandler } from '../../../../queue/src';
 import { tenantOfLaneSql } from '../../core/sql/pairs.sql';
 
 /** A row of {@link unsentEmailsSql}. */
@@ -19,6 +19,26 @@ SELECT cause.error, ended.count
     WHERE d.status = cause.status
       AND d.channel = '${emailHandlersChannel}'
       AND d.last_error = cause.error
+      AND coalesce(d.settled_at, d.created_at) >= now() - interval '1 day') ended
+ WHERE ended.count > 0
+ ORDER BY 1`;
+
+/** A row of {@link lostCopiesSql}. */
+export interface EmailsWithLostCopies {
+  readonly channel: string;
+  readonly count: number;
+}
+
+/** Counts the emails of the last day that have succeeded although a copy was lost. $1 channels */
+export const lostCopiesSql = (schema: string): string => `
+SELECT given.channel, ended.count
+  FROM unnest($1::text[]) AS given (channel)
+ CROSS JOIN LATERAL (
+   SELECT count(*)::integer
+     FROM ${schema}.deliveries d
+    WHERE d.status = 'succeeded'
+      AND d.channel = given.channel
+      AND d.last_error = '${copyLostReason}'
       AND coalesce(d.settled_at, d.created_at) >= now() - interval '1 day') ended
  WHERE ended.count > 0
  ORDER BY 1`;

@@ -1,4 +1,4 @@
-import { emailExpiredReason, emailHandlersChannel, queuedEmailHandler } from '../../../../queue/src';
+import { copyLostReason, emailExpiredReason, emailHandlersChannel, queuedEmailHandler } from '../../../../queue/src';
 import { dayMs } from '../../../../utils/src';
 import type { Facts } from '../../judging/situation/facts/facts';
 import type { Finding } from '../../judging/situation/rules/finding';
@@ -37,6 +37,19 @@ export const expiredEmailFindings = ({ unsentEmails, now }: Facts): Finding[] =>
       messages: { channel: emailHandlersChannel, status: 'succeeded', error, from: new Date(now.getTime() - dayMs) },
       actions: ['see'],
     }));
+
+/** Names the emails that a further recipient will never get, because their status `succeeded` hides them. */
+export const lostCopyFindings = ({ lostCopies, now }: Facts): Finding[] =>
+  lostCopies.map(({ channel, count }) => ({
+    kind: 'obstacle',
+    severity: 'note',
+    channel,
+    error: copyLostReason,
+    withLostCopies: count,
+    reason: { type: 'lost_copies' },
+    messages: { channel, status: 'succeeded', error: copyLostReason, from: new Date(now.getTime() - dayMs) },
+    actions: ['see'],
+  }));
 
 /** Names the emails that nothing could send, if any. They are no problem, because an operator may have turned email off. */
 export function cancelledEmailsFields({ unsentEmails }: Facts): Partial<Finding> {

@@ -1,5 +1,5 @@
 import { explainConnectionError, isRelayError } from '../../../../monitoring/src';
-import { emailExpiredReason, emailHandlersChannel, webhooksChannel } from '../../../../queue/src';
+import { copyLostReason, emailExpiredReason, emailHandlersChannel, webhooksChannel } from '../../../../queue/src';
 
 /*
  * What the stored error of an email means, for support. The text of a reply is never stored, and relays and providers
@@ -37,6 +37,10 @@ const emailOnlySentences = new Map([
     'The email wasn’t sent, because an address, a header or an attachment is invalid. The log says which.',
   ],
   ['copy_deferred', 'The first recipient has the email. The relay put off a copy, which is retried for a while.'],
+  [
+    copyLostReason,
+    `The first recipient has the email. A further one was refused, put off for too long, or has a malformed address. ${whereTheReasonIs}`,
+  ],
   ['invalid_sender', 'The email wasn’t sent, because the sender’s address is invalid.'],
   ['no_sender', 'The relay refused the email, because its from is missing. Give the mailer a default sender.'],
   ['smtputf8_unsupported', 'The relay doesn’t support addresses with letters such as ö before the @.'],

@@ -149,6 +149,8 @@ export interface Situation {
   } | null;
   /** How many queued emails expired unsent in the last 24 hours. Only the note about them has it. */
   readonly expired?: number;
+  /** How many emails of `channel` have lost a copy in the last 24 hours. Only the note about them has it. */
+  readonly withLostCopies?: number;
   /** `fine`: what is being retried in each channel, although that is no problem yet. Only set if there is any. */
   readonly retries?: readonly {
     readonly channel: string;

@@ -2,7 +2,7 @@
 // follows the causes that stories use, and reads each delivery by its primary key. Beside 200,000 other deliveries, and
 // beside a million more, a call reads 4 pages for each delivery of a large event, and 15 for each event that a handler
 // has recorded. `TEST_LONG=1 npx jest operations/progress.long` counts them.
-import { handlerNameSql, isHandlerChannelSql, replacedBySql } from '../../../../queue/src';
+import { copyLostReason, handlerNameSql, isHandlerChannelSql, replacedBySql } from '../../../../queue/src';
 import { shownChannelSql } from '../../core/sql/incoming.sql';
 import { batchFirstsSql, sharedEventsSql } from '../../core/sql/shared-events.sql';
 import type { EventProgress } from './event-progress';
@@ -45,7 +45,7 @@ const nameSql = `CASE WHEN ${isHandlerChannelSql(shownChannelSql('d.channel'))}
  * An SQL expression for the status of the delivery `d`, or `skipped`. A success clears `last_error`, and a skip stores
  * its reason there.
  */
-const outcomeSql = `CASE WHEN d.status = 'succeeded' AND d.last_error IS NOT NULL THEN 'skipped' ELSE d.status END`;
+const outcomeSql = `CASE WHEN d.status = 'succeeded' AND d.last_error <> '${copyLostReason}' THEN 'skipped' ELSE d.status END`;
 
 /**
  * An SQL condition: the delivery `d` is pending, or may still run. A cancel keeps the lease of a running attempt, which

@@ -32,7 +32,7 @@ export const committedEarlyKind = 'committed_early';
 export const copyDeferredKind = 'copy_deferred';
 
 /** What a receiver has said about a delivery that it accepted. It becomes part of the event for the reactions. */
-export type Receipt = Readonly<Record<string, string | null>>;
+export type Receipt = Readonly<Record<string, string | number | null>>;
 
 /** Returns the error kind if it can be stored, otherwise {@link unnamedKind}. */
 export function writableKind(kind: unknown): string {

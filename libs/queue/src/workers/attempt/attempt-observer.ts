@@ -5,6 +5,7 @@ import { DeliveriesLogger } from '../../../../options/src';
 import { secondMs, withTimeout } from '../../../../utils/src';
 import { ChannelRegistry } from '../../channels/registry/channel-registry';
 import { KnownHandlers } from '../../channels/registry/known-handlers';
+import { isSkipReason } from '../../core/built-in-channels/email-rows';
 import { tuning } from '../../channels/registry/tuning';
 import type { Delivery } from '../../core/delivery/delivery';
 import { handlerChannels, handlerNameOf } from '../../core/delivery/handler-rows';
@@ -322,7 +323,7 @@ export class AttemptObserver {
     kind: string | undefined,
     times: SendTimes,
   ): void {
-    const isSkipped = outcome === 'succeeded' && kind !== undefined;
+    const isSkipped = outcome === 'succeeded' && isSkipReason(kind);
     if (outcome === 'lease_lost' || isSkipped || kind === shutdownKind) return;
     const { channel, lane, id } = delivery;
     const handler = findHandlerName(delivery);

@@ -10,7 +10,13 @@ import type { Call } from '../send/call';
 import type { Cancels } from '../send/cancels';
 import type { Thrown } from '../../core/thrown/describe-thrown';
 import { describeThrown } from '../../core/thrown/describe-thrown';
-import { decideSettlement, maxHoldMs, minRetryDelayMs, type Settlement } from '../settle/decide-settlement';
+import {
+  decideSettlement,
+  maxHoldMs,
+  minRetryDelayMs,
+  type Settlement,
+  successWithLostCopy,
+} from '../settle/decide-settlement';
 import { HookedWrite } from '../settle/hooked-write';
 import type { OutcomeToWrite, Settled, Settler, SettleResult } from '../settle/settler';
 import { tenantRateOf } from '../tenant-rates/tenant-rate';
@@ -364,7 +370,10 @@ function decide(
     isCatchingUp,
     earlyAttempts: claim.earlyAttempts,
   };
-  const settlement = decideSettlement(outcome, claim.attemptSinceRetry, ages, call.channel, jitter);
+  const settlement =
+    outcome.type === 'succeeded' && call.hasLostCopy
+      ? successWithLostCopy
+      : decideSettlement(outcome, claim.attemptSinceRetry, ages, call.channel, jitter);
   const minDelayMs = settlement.status === 'pending' ? minRetryDelayMs(outcome, ages, call.channel) : undefined;
   return { claim, outcome, thrown: listedErrors?.get(index) ?? call.thrown, settlement, minDelayMs };
 }

@@ -40,6 +40,8 @@ export class Call {
   output: string | undefined;
   /** The receipt for the reactions to the call's success, if its channel has noted one. */
   receipt: Receipt | undefined;
+  /** Whether the channel has noted that a further recipient will never get the delivery. */
+  hasLostCopy = false;
   /**
    * Waits for a new place in the handler's `StartLimit`, or resolves to the outcome that postpones the call. Undefined
    * unless the call has entered such a limit.

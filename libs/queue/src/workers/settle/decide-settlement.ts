@@ -3,6 +3,7 @@
 // without the doubling that early attempts have caused.
 import { milliseconds } from '../../../../options/src';
 import { hourMs, minuteMs } from '../../../../utils/src';
+import { copyLostReason } from '../../core/built-in-channels/email-rows';
 import { copyDeferredKind, type Outcome, type RetryAfter } from '../../core/delivery/outcome';
 import type { AttemptOutcome, DeliveryStatus } from '../../core/delivery/delivery';
 
@@ -84,6 +85,12 @@ interface SettledAttempt {
   readonly error: string;
 }
 
+/** The end of a delivery that its main recipient has, and a further one will never get. */
+export const successWithLostCopy: Settlement = {
+  status: 'succeeded',
+  attempt: { outcome: 'skipped', error: copyLostReason },
+};
+
 /**
  * Decides the next state of a delivery after an attempt; no other code does. Pure: the time and the random number are
  * arguments.
@@ -147,7 +154,7 @@ function decideRetry(
   const isOnlyForCopies = kind === copyDeferredKind;
   const maxAge = isOnlyForCopies ? limits.maxAge * copiesShareOfMaxAge : limits.maxAge;
   const isTooLate = ages.sinceAccepted + dueIn > maxAge || dueIn > (ages.untilDeadline ?? Infinity);
-  if (isOnlyForCopies && (isOutOfAttempts || isTooLate)) return { status: 'succeeded' };
+  if (isOnlyForCopies && (isOutOfAttempts || isTooLate)) return successWithLostCopy;
   const { untilExpiry = Infinity } = ages;
   const expiresFirst = untilExpiry <= (isOutOfAttempts ? 0 : dueIn);
   if (expiresFirst) {

@@ -19,6 +19,8 @@ const alertsByKind = {
     'None. Its emails are cancelled on purpose, as in development. The log and `doctor` report that, and an operator can retry them',
   '`obstacle`: queued emails have expired':
     'None, because the application has set that time. The outage that caused it has its own alert',
+  '`obstacle`: emails have lost a copy':
+    'None, because their first recipients have them. One dead address in a `bcc` would keep an alert firing',
   '`all_paused`, `paused`':
     "`DeliveriesPaused` for a channel. A paused handler becomes late. A paused endpoint has none, because an operator has chosen to stop that customer's webhooks",
   '`sender_fails`':

@@ -157,6 +157,7 @@ export const completeFacts = builder<Stored.Facts>({
   areProcessesDying: false,
   withoutHooks: [],
   unsentEmails: [],
+  lostCopies: [],
   newlyFailing: [],
   retries: [],
   recovered: [],

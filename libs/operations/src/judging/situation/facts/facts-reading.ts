@@ -18,13 +18,13 @@ import {
 import {
   type ChannelRegistry,
   emailHandlersChannel,
-  queuedEmailHandler,
   findMismatches,
   handlerChannels,
   handlersChannel,
   isHold,
   type OwnDatabase,
   preparedOf,
+  queuedEmailHandler,
   RequestTimeoutError,
   type SqlRunner,
   webhooksChannel,
@@ -53,7 +53,7 @@ import {
 import { loopsSql } from './loops.sql';
 import { lostWebhooksSql } from '../../../built-in-channels/judging/lost-webhooks.sql';
 import { readLostWork, readWaitingWork } from './application-work';
-import { firstEmailExpirySql, unsentEmailsSql } from '../../../built-in-channels/judging/emails.sql';
+import { firstEmailExpirySql, lostCopiesSql, unsentEmailsSql } from '../../../built-in-channels/judging/emails.sql';
 import { replaysSql } from './application-work.sql';
 import { errorPlacesSql } from './error-places.sql';
 import { addLaneCounts, channelCountsOf, type LaneCounts } from './backlog-counts';
@@ -113,6 +113,7 @@ export class FactsReading {
     areProcessesDying: false,
     withoutHooks: [],
     unsentEmails: [],
+    lostCopies: [],
     newlyFailing: [],
     retries: [],
     recovered: [],
@@ -217,6 +218,11 @@ export class FactsReading {
       this.check('unsent emails', async (run) => {
         const hasEmails = facts.channels.some(({ channel, isEmpty }) => channel === emailHandlersChannel && !isEmpty);
         if (hasEmails) facts.unsentEmails = await run(unsentEmailsSql(schema));
+        // An email channel can have any name.
+        const mayHaveEmails = facts.channels
+          .filter(({ channel, isEmpty }) => !isEmpty && channel !== handlersChannel && channel !== webhooksChannel)
+          .map(({ channel }) => channel);
+        if (mayHaveEmails.length > 0) facts.lostCopies = await run(lostCopiesSql(schema), [mayHaveEmails]);
       }),
     ];
   }

@@ -3,7 +3,7 @@ import type { CurrentObstacle, Mismatch } from '../../../../../queue/src';
 import type { PauseView } from '../../../reading/channels/pause-list';
 import type { OverdueTick } from '../../../reading/schedule/schedules.sql';
 import type { NonEmpty } from '../lists';
-import type { UnsentEmails } from '../../../built-in-channels/judging/emails.sql';
+import type { EmailsWithLostCopies, UnsentEmails } from '../../../built-in-channels/judging/emails.sql';
 
 /** Counts of one minute of a channel. */
 export interface MinuteFacts {
@@ -321,6 +321,8 @@ export interface Facts {
   readonly withoutHooks: readonly Pick<Work, 'channel' | 'handler'>[];
   /** The emails of the last day that were cancelled because nothing could send them, or that expired. */
   readonly unsentEmails: readonly UnsentEmails[];
+  /** The emails of the last day that a further recipient will never get, by channel. */
+  readonly lostCopies: readonly EmailsWithLostCopies[];
   /** Two of the receivers that have begun to fail, but don't count as down yet. */
   readonly newlyFailing: readonly { readonly channel: string; readonly lane: string | null }[];
   /** The waiting deliveries of each channel whose last attempt has failed. */

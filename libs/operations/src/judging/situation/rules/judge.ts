@@ -16,7 +16,7 @@ import { mismatchFindings, unattendedFindings } from './missing-workers';
 import { worstFirst } from './ranking';
 import { senderFinding } from './senders';
 import { withOverdueTicks } from './overdue-ticks';
-import { expiredEmailFindings, unansweredFindings } from '../../../built-in-channels/judging/emails';
+import { expiredEmailFindings, lostCopyFindings, unansweredFindings } from '../../../built-in-channels/judging/emails';
 
 /** Applies all rules to the facts, and returns the worst problem with all others in `further`. It is pure. */
 export function judge(facts: Facts): Judgement {
@@ -112,6 +112,7 @@ function findCauses(allFacts: Facts): Finding[] {
       .flatMap((channel) => channelFindings(channel, facts, plannedWaits, globalPauses.length > 0))
       .filter((finding) => !isSymptom(finding)),
     ...expiredEmailFindings(facts),
+    ...lostCopyFindings(facts),
   ];
 }
 

@@ -59,4 +59,5 @@ export type Reason =
   | { readonly type: 'relay_down' }
   | { readonly type: 'unanswered_emails' }
   | { readonly type: 'expired_emails' }
+  | { readonly type: 'lost_copies' }
   | { readonly type: 'cancelled_emails'; readonly emails: Facts['unsentEmails'] };

@@ -35,7 +35,7 @@ export function inWords(judgement: Judgement): Situation {
 const resumeWithCare = 'Resume only if it may send to real receivers.';
 
 function wordReason(reason: Reason, finding: Judgement): Wording {
-  const { channel, handler, error, expired = 0 } = finding;
+  const { channel, handler, error, expired = 0, withLostCopies = 0 } = finding;
   switch (reason.type) {
     case 'reported':
       return wordReport(reason.problem, reason.action);
@@ -107,6 +107,11 @@ function wordReason(reason: Reason, finding: Judgement): Wording {
       return {
         headline: `${countText(expired, 'email', 'emails')} expired unsent in the last 24 hours`,
         advice: 'An expired email is deleted, so its reader has to ask for a new one.',
+      };
+    case 'lost_copies':
+      return {
+        headline: `${countText(withLostCopies, 'email', 'emails')} of ${channel} lost a copy in the last 24 hours`,
+        advice: 'The first recipient has the email, but a further one doesn’t. Check the addresses in to, cc and bcc.',
       };
     case 'cancelled_emails':
       return { advice: cancelledEmailsAdvice(reason.emails) };
