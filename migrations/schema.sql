@@ -617,6 +617,12 @@ CREATE INDEX delivery_waitlists_last_idx ON delivery_waitlists USING btree (rate
 -- For workers: the front of a list
 CREATE INDEX delivery_waitlists_order_idx ON delivery_waitlists USING btree (rate_key, queued_at, id);
 
+-- Each application that has reported a transport for emails. Rows never expire. Only its owner needs rights
+CREATE TABLE email_transports (
+  application text NOT NULL,
+  CONSTRAINT email_transports_pkey PRIMARY KEY (application)
+);
+
 -- Recorded events, which cause deliveries, and the audit trail of operators
 CREATE TABLE events (
   id uuid NOT NULL,

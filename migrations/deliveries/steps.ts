@@ -70,6 +70,7 @@ import { automaticSubscriptionsStep } from './0076-automatic-subscriptions';
 import { orderedDedupeKeysStep } from './0077-ordered-dedupe-keys';
 import { oldProcessRowsStep } from './0078-old-process-rows';
 import { environmentStep } from './0079-environment';
+import { emailTransportsStep } from './0080-email-transports';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
 import {
   workerFunctionsStep24,
@@ -161,6 +162,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   orderedDedupeKeysStep,
   oldProcessRowsStep,
   environmentStep,
+  emailTransportsStep,
 ];
 
 /** The schema version that this release requires. */

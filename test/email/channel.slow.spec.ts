@@ -145,10 +145,10 @@ it('slow announcements do not delay a message of another channel', async () => {
   const news = app.module.get(News);
   const drafts = Array.from({ length: 40 }, (_, index) => news.draft(`reader-${index}@example.com`));
   await app.recorder.transaction((tx) => app.recorder.enqueue(tx, News, drafts));
-  await until('the relay holds one for each slot', () => held === 20);
+  await until('the relay holds one for each slot but the last', () => held === 19);
   await record(app, 'ada@example.com');
   await until('the other arrived', () => relay.received('ada@example.com').length === 1, 10_000);
-  expect(held).toBe(20);
+  expect(held).toBe(19);
 });
 
 it('encodes a domain as ASCII, and sends other non-ASCII addresses with SMTPUTF8', async () => {
@@ -410,5 +410,5 @@ it('accepts options from a factory, and treats an empty url as no relay', async 
     ],
   });
   onCleanup(() => app.close());
-  expect(app.module.get(EmailSender).hasRelay).toBe(false);
+  expect(await app.module.get(EmailHealthIndicator).check()).toMatchObject({ email: { status: 'degraded' } });
 });

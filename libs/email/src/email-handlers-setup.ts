@@ -24,12 +24,13 @@ export class EmailHandlersSetup {
     @Inject(pausedChannelsToken) paused: string[],
   ) {
     const queued = setUpQueue(options, transports.forOptions, queue.seam, queue.name);
+    queue.seam.registerEmails({ hasTransport: !transports.isEmpty, queued: queued?.access });
     const channelFor: Parameters<DeliveryHandlers['serve']>[1] = (handlers, others) => {
       // The default names a channel that an application with only handlers doesn't have.
       if (options.channels === emailOptionDefaults.channels && !others.includes('email')) paused.length = 0;
       if (!paused.includes(emailHandlersOptions.name)) paused.push(emailHandlersOptions.name);
       const runner = queue.handlers.runner('Email');
-      const instance = new EmailHandlersChannel(handlers, sender, runner, recipients, queued?.settings.store);
+      const instance = new EmailHandlersChannel(handlers, sender, runner, recipients);
       return { options: emailHandlersOptions, instance };
     };
     queue.handlers.serve(emailHandlerKind, channelFor, queued?.handler);

@@ -13,6 +13,7 @@ import { EmailChannel } from './channel/email-channel';
 import { EmailRates } from './channel/email-rates';
 import { EmailSender } from './channel/email-sender';
 import { LateAnswers } from './channel/late-answers';
+import { MissingTransport, transportObstacleKey } from './channel/missing-transport';
 import { SendErrorHook } from './channel/send-error-hook';
 import { UsedKeys } from './channel/used-keys';
 import { brandOf } from './compose/address';
@@ -70,7 +71,6 @@ interface AsyncOptionsWithSenderText extends Omit<EmailAsyncOptions, 'useFactory
 @Module({})
 export class EmailModule implements OnModuleInit {
   constructor(
-    @Inject(optionsToken) private readonly options: ResolvedEmailOptions,
     @Inject(queueToken) private readonly queue: Queue,
     private readonly transports: Transports,
   ) {}
@@ -122,28 +122,14 @@ export class EmailModule implements OnModuleInit {
     });
   }
 
-  /** Tells operators if emails can't be sent. It doesn't stop the start, because email may be turned off on purpose. */
+  /** Tells operators of a missing sender. It doesn't stop the start, because emails may have their own. */
   onModuleInit(): void {
-    const { options, transports } = this;
-    const note = (problem: string, action: string): void =>
-      this.queue.obstacles.report('email:transport', { problem, action, isNote: true });
-    if (transports.lacksSender) {
-      note(
-        'Emails without their own sender are not sent: the option from is empty. They are retried (no_sender).',
-        "Set the sender's address, which the application passes to EmailModule as from.",
-      );
-    } else if (transports.isEmpty && options.hasKinds) {
-      note(
-        `Emails are not sent: no relay is set. Deliveries of ${options.channels.join(', ')} are cancelled.`,
-        'Set the option url, then retry the deliveries with the error no_relay.',
-      );
-    } else if (transports.isEmpty) {
-      note(
-        'Emails are not sent: the application has no mailer. They are cancelled (no_mailer).',
-        'If email is meant to be on, set url or transport in EmailModule, or import MailerModule of @nestjs-modules/mailer. ' +
-          'Then send them with: nest-deliveries retry --status cancelled --error no_mailer',
-      );
-    }
+    if (!this.transports.lacksSender) return;
+    this.queue.obstacles.report(transportObstacleKey, {
+      problem: 'Emails without their own sender are not sent: the option from is empty. They are retried (no_sender).',
+      action: "Set the sender's address, which the application passes to EmailModule as from.",
+      isNote: true,
+    });
   }
 }
 
@@ -155,6 +141,7 @@ const providers: Provider[] = [
   UsedKeys,
   SendErrorHook,
   Dispatcher,
+  MissingTransport,
   EmailHandlersSetup,
   {
     provide: Composer,
@@ -195,7 +182,7 @@ const providers: Provider[] = [
   },
   {
     provide: EmailSender,
-    inject: [Composer, Dispatcher, Transports, optionsToken],
+    inject: [Composer, Dispatcher, Transports, optionsToken, MissingTransport],
     useFactory: (...injected: ConstructorParameters<typeof EmailSender>) => new EmailSender(...injected),
   },
   {
@@ -205,9 +192,9 @@ const providers: Provider[] = [
   },
   {
     provide: EmailHealthIndicator,
-    inject: [Transports, TransportBreakers],
-    useFactory: ({ verifyRelay, isEmpty }: Transports, breakers: TransportBreakers) =>
-      new EmailHealthIndicator(verifyRelay, isEmpty ? undefined : breakers),
+    inject: [Transports, TransportBreakers, MissingTransport],
+    useFactory: ({ verifyRelay, isEmpty }: Transports, breakers: TransportBreakers, missing: MissingTransport) =>
+      new EmailHealthIndicator(verifyRelay, isEmpty ? undefined : breakers, () => missing.leavesEmails),
   },
 ];
 

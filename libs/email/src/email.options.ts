@@ -100,8 +100,8 @@ const moduleOptions = {
    */
   encryptionKeys: encryptionKeysRule,
   /**
-   * URL of the relay: `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`, without a path or query. Without
-   * it, `transport` or `MailerModule`, emails are cancelled. Default: none.
+   * URL of the relay: `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`, without a path or query. If no
+   * process has it, `transport` or `MailerModule`, emails are cancelled. Default: none.
    */
   url: relayUrlRule,
   /**

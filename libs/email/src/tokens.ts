@@ -7,6 +7,5 @@ export const optionsToken = Symbol('nest-deliveries email options');
 export const pausedChannelsToken = Symbol('nest-deliveries email channels');
 /** The injection token of the providers that come from `DeliveriesModule`. */
 export const queueToken = Symbol('nest-deliveries email queue');
-
-/** Provides a function that returns the names of this process's channels that send emails. */
-export const emailChannelsToken = Symbol('email channels');
+/** The injection token of a function that returns the names of this process's channels that send emails. */
+export const emailChannelsToken = Symbol('nest-deliveries sending email channels');

@@ -15,13 +15,15 @@ const startupTables = [
   'webhook_places',
 ];
 
+/** What commands and other processes have stored about the tables, and what must outlast the tests. */
+const lastingTables = ['delivery_environment', 'email_transports'];
+
 /** Empties the existing tables of all libraries. If the application has started, it keeps those filled at startup. */
 export function emptyTables({ database, schema }: QueueSeam, isStarted: boolean): Promise<void> {
   return database.transaction(async (run) => {
     const existing = await run<{ name: string }>(
       `SELECT name FROM unnest($1::text[]) name WHERE to_regclass($2 || '.' || name) IS NOT NULL`,
-      // The setting of the command `environment` must outlast the tests.
-      [ownTables().filter((name) => name !== 'delivery_environment'), schema],
+      [ownTables().filter((name) => !lastingTables.includes(name)), schema],
     );
     const tables = existing.map(({ name }) => name).filter((name) => !isStarted || !startupTables.includes(name));
     if (tables.length === 0) return;

@@ -203,6 +203,7 @@ it.each(['Shop', 'Shop <undefined>', { name: 'Shop', address: 'noreply' }])(
   'checks the sender %j only if email is on',
   async (malformed: any) => {
     await expect(fixture.start({ email: { from: malformed } })).rejects.toThrow(/from.* must be/);
+    await fixture.database.query('DELETE FROM deliveries.email_transports');
     const { emails } = await fixture.start({ email: { from: malformed, transport: undefined } });
     await emails.sendMail(reset);
     expect(await outcomes()).toEqual(['cancelled no_mailer']);

@@ -32,8 +32,7 @@ it('reads a new email with its claim, unless it has more than 64 KiB', async () 
     return statements;
   };
 
-  // No claim names the table until the role is known to have the right.
-  expect(await readsFor(1)).toEqual(['read']);
+  expect(await readsFor(1)).toEqual(['claim']);
   expect(await readsFor(63 * 1_024)).toEqual(['claim']);
   expect(await readsFor(1, 'newsletter')).toEqual(['claim']);
   expect(await readsFor(64 * 1_024)).toEqual(['claim', 'read', 'read']);

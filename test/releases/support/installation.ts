@@ -121,7 +121,7 @@ export async function installationOf(release: Release, template?: TestDatabase) 
 
   /** An application that migrates at startup also reports itself. */
   function isReportOfNewProcess(table: string, row: Rows[string][number]): boolean {
-    if (table === 'delivery_applications') {
+    if (table === 'delivery_applications' || table === 'email_transports') {
       return !rowsBefore[table]?.some(({ application }) => application === row.application);
     }
     const isReport = ['delivery_processes', 'delivery_retentions'].includes(table);

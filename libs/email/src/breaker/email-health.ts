@@ -44,10 +44,12 @@ export class EmailHealthIndicator {
     private readonly verifyRelay: VerifyRelay | undefined,
     /** The circuit breakers of the transports, which know of refusals. Undefined if there is no transport. */
     private readonly watch?: TransportBreakers,
+    /** Whether this process has no transport, and leaves the emails to others. */
+    private readonly leavesEmails = (): boolean => false,
   ) {}
 
   /**
-   * Returns `up`, or `degraded` if the relay is unreachable, refuses the login or the account, or isn't configured.
+   * Returns `up`, or `degraded` if the relay is unreachable, refuses the login or the account, or no process has one.
    * Never `down`. A transport is judged by its last email, for up to five minutes. If that shows no problem, the check
    * logs in to the relay in `url`, at most every 30 s. With several transports, `transports` has the state of each one
    * that this process has used. Terminus 11 has no `degraded`, so its response says `up`, with the same details.
@@ -65,6 +67,7 @@ export class EmailHealthIndicator {
     key = 'email',
     options: { readonly degradedAs?: 'up' | 'degraded' } = {},
   ): Promise<EmailHealth<string, string>> {
+    if (this.leavesEmails()) return healthResult(key, { relay: 'none: other processes send the emails', status: 'up' });
     const states = await this.transportStates();
     const problem =
       this.verifyRelay || this.watch

@@ -1,4 +1,4 @@
-import { type Attempt, cancelled, type Delivery, failed, type Outcome, retry } from '../../../deliveries/src';
+import { type Attempt, type Delivery, failed, type Outcome, retry } from '../../../deliveries/src';
 import { DeliveriesLogger } from '../../../options/src';
 import { classNameOf, noteThrown } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
@@ -12,6 +12,7 @@ import { InvalidEmailError } from '../errors';
 import type { MailerOptions, PreparedEmail } from '../transport';
 import type { Transports } from '../transports/transports';
 import type { Dispatcher } from './dispatcher';
+import type { MissingTransport } from './missing-transport';
 
 const logger = new DeliveriesLogger('Email');
 
@@ -41,26 +42,9 @@ export class EmailSender {
     private readonly composer: Composer,
     private readonly dispatcher: Dispatcher,
     private readonly transports: Transports,
-    private readonly options: Pick<ResolvedEmailOptions, 'from' | 'returnPath' | 'hasKinds'>,
+    private readonly options: Pick<ResolvedEmailOptions, 'from' | 'returnPath'>,
+    private readonly missingTransport: MissingTransport,
   ) {}
-
-  /**
-   * False if the application has no `url`, `transport` or `MailerModule`. Every email is then cancelled.
-   *
-   * @internal
-   */
-  get hasRelay(): boolean {
-    return !this.transports.isEmpty;
-  }
-
-  /**
-   * The outcome of every email if the application has nothing to send with. Operators can retry them once it has.
-   *
-   * @internal
-   */
-  get cancellation(): Outcome | undefined {
-    return this.hasRelay ? undefined : cancelled(this.options.hasKinds ? 'no_relay' : 'no_mailer');
-  }
 
   /**
    * Returns the message as it would be sent.
@@ -90,8 +74,9 @@ export class EmailSender {
    *   the log; or `no_answer` after `answerTimeout`
    * - `retry`: any other reply, with its code; time-outs, connection and TLS errors; also a refusal of the login or the
    *   account, which pauses the transport as well
-   * - `postponed`: it has to wait for a connection, the rate limit or the end of a pause
-   * - `cancelled`: the application has no transport
+   * - `postponed`: it has to wait for a connection, the rate limit or the end of a pause, or for a process with a
+   *   transport
+   * - `cancelled`: no process has ever had a transport
    *
    * @param message the result of `email(…)`, or options for nodemailer's `sendMail`
    * @param onProviderId as in `EmailChannel`
@@ -102,7 +87,8 @@ export class EmailSender {
     attempt: Attempt,
     onProviderId?: (providerId: string) => Promise<void> | void,
   ): Promise<Outcome> {
-    if (this.cancellation) return this.cancellation;
+    const withoutTransport = this.outcomeWithoutTransport(delivery);
+    if (withoutTransport) return withoutTransport;
     if (this.transports.lacksSender && !message.from) return retry(noSenderCode);
     let prepared: PreparedEmail;
     const typos: InvalidEmailError[] = [];
@@ -113,7 +99,8 @@ export class EmailSender {
       return failInvalidEmail(delivery, attempt, error);
     }
     logDroppedAddresses(delivery, typos);
-    return this.dispatcher.send(delivery, prepared, attempt, async (providerId) => {
+    const droppedCopies = typos.filter(({ path }) => !path.startsWith('replyTo')).length;
+    return this.dispatcher.send(delivery, { ...prepared, droppedCopies }, attempt, async (providerId) => {
       if (!onProviderId) return;
       // Neither an error nor a delay may cause a retry: the message is sent.
       const callbackDone = (async () => onProviderId(providerId))().catch((error: unknown) => {
@@ -132,6 +119,11 @@ export class EmailSender {
    */
   private reportUnsent(delivery: Delivery, error: unknown): void {
     this.dispatcher.reportUnsent(delivery, error);
+  }
+
+  /** Returns the outcome of an email if this process has nothing to send with. It is private for the same reason. */
+  private outcomeWithoutTransport(delivery: Delivery): Promise<Outcome> | undefined {
+    return this.transports.isEmpty ? this.missingTransport.outcomeFor(delivery) : undefined;
   }
 
   /** Turns a message into nodemailer's options, and lets its transport check them. */
@@ -183,8 +175,9 @@ export async function loadAndSend(
   attempt: Attempt,
   onProviderId?: (providerId: string) => Promise<void> | void,
 ): Promise<Outcome> {
-  const { cancellation } = sender;
-  if (cancellation) return cancellation;
+  // A test's mock of the sender has only the public methods.
+  const withoutTransport = sender instanceof EmailSender && sender['outcomeWithoutTransport'](delivery);
+  if (withoutTransport) return withoutTransport;
   let message: EmailResult;
   try {
     message = await load();
@@ -195,7 +188,6 @@ export async function loadAndSend(
       );
     }
   } catch (error) {
-    // A test's mock of the sender has only the public methods.
     if (error instanceof InvalidEmailError) sender['reportUnsent']?.(delivery, error);
     return failInvalidEmail(delivery, attempt, error);
   }

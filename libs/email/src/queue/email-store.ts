@@ -40,6 +40,12 @@ const sharedReadSql = (schema: string, eventId: string): string => `(
     FROM ${schema}.queued_emails q
    WHERE q.event_id = ${eventId} AND octet_length(q.sealed) <= ${maxSharedReadBytes})`;
 
+/** What the claim of a new delivery reads for `readIfSmall`. */
+export const emailClaimReads: Tuning['reads'] = {
+  name: 'emails',
+  sql: (schema) => sharedReadSql(schema, 'd.event_id'),
+};
+
 /** A part of an encrypted email, with the size of the whole. */
 interface StoredPart {
   readonly totalBytes: number;
@@ -76,8 +82,6 @@ export class EmailStore {
   private readonly mutex = new KeyedMutex();
   /** Reads the emails that a scan has claimed together with one statement. */
   private readonly loader = new BatchLoader((eventIds: readonly string[]) => this.readBatch(eventIds));
-  /** Whether the workers' last read of the table has succeeded. */
-  private isReadable = false;
 
   constructor(
     private readonly seam: QueueSeam,
@@ -87,14 +91,6 @@ export class EmailStore {
       name: 'deliveries_queue_email',
       rows: 'SELECT inserted FROM stored',
     });
-  }
-
-  /**
-   * What the claim of a new delivery reads for {@link readIfSmall}. It is nothing until a read has succeeded, because a
-   * role that only runs other email handlers needs no right on the table.
-   */
-  get claimReads(): Tuning['reads'] {
-    return this.isReadable ? { name: 'emails', sql: (schema) => sharedReadSql(schema, 'd.event_id') } : undefined;
   }
 
   /**
@@ -185,15 +181,9 @@ export class EmailStore {
     const sql = `
 SELECT given.id, ${sharedReadSql(this.seam.schema, 'given.id')} AS base64
   FROM unnest($1::uuid[]) AS given (id)`;
-    try {
-      const rows = await this.seam.queryForSend<Row>('deliveries_queued_emails', sql, [eventIds]);
-      this.isReadable = true;
-      const emailsByEventId = new Map(rows.map(({ id, base64 }) => [id, base64]));
-      return eventIds.map((id) => emailsByEventId.get(id) ?? null);
-    } catch (error) {
-      this.isReadable = false;
-      throw error;
-    }
+    const rows = await this.seam.queryForSend<Row>('deliveries_queued_emails', sql, [eventIds]);
+    const emailsByEventId = new Map(rows.map(({ id, base64 }) => [id, base64]));
+    return eventIds.map((id) => emailsByEventId.get(id) ?? null);
   }
 
   /** Reads the part of an encrypted email that begins at a byte. Returns undefined if the email was deleted. */

@@ -24,8 +24,9 @@ const findHolderSql = (schema: string): string => `found AS MATERIALIZED (
 /**
  * How the queue inserts an email in one statement with its event. A row's content is the encrypted email, in base64.
  *
- * A dedupe key is per recipient. Its first email stores the key alone, which is what 1.9.0 looks for. Emails to other
- * recipients store it together with their address.
+ * A dedupe key is per recipient. Its first email stores the key alone, and emails to other recipients store it together
+ * with their address. Every release must choose the same form, or the unique index would let two releases both queue an
+ * email at the same moment.
  */
 export const queuedEmailRows: RowKind = {
   callName: 'sendMail',

@@ -1,5 +1,5 @@
 import type { BuiltInHandler } from '../../../handlers/src';
-import { addressSubject, type QueueSeam } from '../../../queue/src';
+import { addressSubject, type QueuedEmailAccess, type QueueSeam } from '../../../queue/src';
 import type { Transport } from '../transport';
 import type { EmailKeys } from './email-keys';
 import type { EmailQueueSettings } from './email-queue';
@@ -14,8 +14,18 @@ interface QueueOptions {
   readonly allowAddressLists: boolean | undefined;
 }
 
+/** The parts that serve queued emails. */
+interface QueueParts {
+  /** For `EmailQueue`, which stores them. */
+  readonly settings: EmailQueueSettings;
+  /** For the workers, which send them. */
+  readonly handler: BuiltInHandler;
+  /** For operators and the testing kit, which read them. */
+  readonly access: QueuedEmailAccess;
+}
+
 /**
- * Creates what `EmailQueue` needs, and lets operators and the testing kit read queued emails.
+ * Creates the parts that serve queued emails.
  *
  * @param module the name of the `DeliveriesModule`
  * @returns undefined without the option `encryptionKeys`
@@ -25,10 +35,10 @@ export function setUpQueue(
   transport: Transport | undefined,
   seam: QueueSeam,
   module: string | undefined,
-): { readonly settings: EmailQueueSettings; readonly handler: BuiltInHandler } | undefined {
+): QueueParts | undefined {
   if (!keys) return undefined;
   const store = new EmailStore(seam, keys);
-  seam.queuedEmails = {
+  const access: QueuedEmailAccess = {
     subjectsOf(text) {
       const address = text.includes('@') ? firstAddress(text) : undefined;
       return address === undefined ? [] : keys.digestsOf(address).map(addressSubject);
@@ -38,6 +48,7 @@ export function setUpQueue(
     readAll: () => store.readAll(),
   };
   return {
+    access,
     handler: createQueuedEmailHandler(store, module),
     settings: {
       keys,

@@ -26,6 +26,7 @@ import { AttemptObserver } from '../workers/attempt/attempt-observer';
 import { DeliveryWorkers } from '../workers/worker/delivery-workers';
 import type { Sql, SqlValues } from '../database/connections/named-sql';
 import { AttemptSeam } from './attempt-seam';
+import { LeftChannels } from './left-channels';
 import { type RuntimeHandler, RuntimeChannel } from './runtime-channel';
 
 /** Replaces the timeout of the workers' pool, because handlers take the driver's error for one of the application's. */
@@ -52,6 +53,8 @@ export class QueueSeam {
   readonly isCommandProcess: boolean;
   /** Stores the progress of attempts, and answers that come after their timeout. */
   readonly attempts: AttemptSeam;
+  /** Lets a library leave a channel to other processes. */
+  readonly leftChannels: LeftChannels;
   private readonly rowRecorders = new Map<RowKind, RowRecorder>();
 
   constructor(
@@ -73,6 +76,7 @@ export class QueueSeam {
     this.schema = queue.schema;
     this.isCommandProcess = queue.options.passive;
     this.attempts = new AttemptSeam(queue.schema, reactions, this.queryForSend.bind(this));
+    this.leftChannels = new LeftChannels(queue, registry, workers, workerDatabase);
   }
 
   /** Tells whether the tables are production's while this process is not. */
@@ -85,8 +89,10 @@ export class QueueSeam {
     return this.queue.queuedEmails;
   }
 
-  set queuedEmails(access: QueuedEmailAccess | undefined) {
-    this.queue.queuedEmails = access;
+  /** Tells the queue what this process can do with emails, for its reports, operators and the testing kit. */
+  registerEmails({ hasTransport, queued }: { hasTransport: boolean; queued: QueuedEmailAccess | undefined }): void {
+    this.queue.hasEmailTransport = hasTransport;
+    this.queue.queuedEmails = queued;
   }
 
   /** Records an event together with its row in a library's table; see {@link RowRecorder.record}. */

@@ -9,7 +9,6 @@ import { UnwantedEvents } from '../registry/unwanted-events';
 import { codeOf, isOutage } from '../../database/connections/connection-errors';
 import { OwnDatabase } from '../../database/connections/own-database';
 import type { DueWork } from '../../core/delivery/due-work';
-import { emailHandlersChannel } from '../../core/delivery/handler-rows';
 import { DeliveriesOptionsError } from '../../core/errors';
 import { thisApplication } from '../../core/process/application';
 import { Loop } from '../../core/process/loop';
@@ -429,8 +428,9 @@ export class ProcessReports implements BeforeApplicationShutdown {
     if (offSchedules.length > 0) {
       await run(`SELECT ${schema}.report_off_schedules($1, $2::text::jsonb)`, [this.id, JSON.stringify(offSchedules)]);
     }
-    const sender = this.emailSender();
-    if (sender !== null) await run(`SELECT ${schema}.report_email_sender($1, $2)`, [this.id, sender]);
+    if (this.queue.hasEmailTransport && !this.queue.environment.inTests) {
+      await run(`SELECT ${schema}.report_email_sender($1, $2)`, [this.id, this.emailSender()]);
+    }
     const row = rows[0]!;
     this.hadShutdownHooks = row.has_hooks;
     this.handlers.updateStored(row.stored);
@@ -517,7 +517,6 @@ export class ProcessReports implements BeforeApplicationShutdown {
           perSecondPerTenant: handler.perSecondPerTenant,
           globalConcurrency,
           lateAfter,
-          ...(channel === emailHandlersChannel && { storesLane: true }),
           shown: { ...handler.shown, concurrency: channelSettings.caps?.get(name), maxAttempts, retry },
           reactions: this.handlers.localReactionsTo(destination, 'gaveUp'),
           isBuiltInEvent,

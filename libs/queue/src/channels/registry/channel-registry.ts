@@ -353,6 +353,11 @@ export class ChannelRegistry {
     return this.define(runsElsewhere ? { ...declared, workers: 0 } : declared, instance, className, true);
   }
 
+  /** Sets a channel's `workers` to 0, so that this process no longer counts as running it. */
+  removeWorkers(name: string): void {
+    Object.assign(this.get(name)!, { workers: 0 });
+  }
+
   /** Removes a channel that was opened at run time. */
   close(name: string): void {
     if (!this.byName.get(name)?.opened) return;

@@ -106,8 +106,6 @@ export interface StoredHandler {
       readonly isProduction?: boolean;
       /** Set by `unsubscribe`, until a process runs the handler again. */
       readonly isRetired?: true;
-      /** Set for an email handler. Only 1.9.0 reads it, which otherwise refuses to pause the handler by its name. */
-      readonly storesLane?: true;
       readonly shown?: ShownSettings;
       /** The handlers of `gaveUp`. Those of `emailSent` aren't listed, because only a process with the code sends. */
       readonly reactions?: readonly Reaction[];

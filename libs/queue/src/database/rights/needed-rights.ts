@@ -76,6 +76,7 @@ export const ownerOnlyTables: readonly string[] = [
   'delivery_schedules',
   'delivery_seats',
   'delivery_streaks',
+  'email_transports',
   'webhook_unnumbered',
 ];
 
@@ -89,6 +90,7 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'drop_ended_streaks',
     'failure_streaks',
     'give_up_streak',
+    'has_email_transport',
     'hashed_recipient',
     'is_paced',
     'is_waitlisted',
@@ -176,7 +178,7 @@ export const recordingRights: readonly RecordingRights[] = [
       events: 'SELECT (id)',
     },
   },
-  { purpose: 'EmailQueue', tables: { queued_emails: 'INSERT' } },
+  { purpose: 'EmailQueue', tables: { queued_emails: 'INSERT' }, functions: ['has_email_transport'] },
   {
     purpose: 'Webhooks.publish',
     tables: {
