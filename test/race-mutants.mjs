@@ -35,9 +35,9 @@ export const mutants = [
   },
   {
     rule: 'A batch commits only while all of its claims hold',
-    file: 'libs/queue/src/workers/send/transactional-sends.ts',
+    file: 'libs/queue/src/workers/send/handler-transaction.ts',
     test: 'test/handlers/batches/transactions.slow.spec.ts',
-    changes: [['settledCount === call.claims.length', 'settledCount > 0']],
+    changes: [['settled.length !== call.claims.length', 'settled.length === 0']],
   },
   {
     rule: 'A claim that takes over an expired lease has its own token',

@@ -2,9 +2,10 @@ import type { TransactionHandle } from '../clients/adapter';
 import type { Fate, OpenWithCallback } from '../clients/application-pool';
 import { openTransaction } from '../clients/registry';
 import { getAsyncValue, withAsyncValue } from '../../core/process/async-values';
-import { callSite, MisuseWarnings } from './misuse-warnings';
+import { MisuseWarnings } from './misuse-warnings';
 import { isAbortedError, isConflictError } from './refusals';
 import { Scope } from './scope';
+import { Turns } from './turns';
 
 /** Adopted transactions belong to a data source, and not to one module. */
 const warnings = new MisuseWarnings();
@@ -29,7 +30,8 @@ export interface FinalStep {
 
 /**
  * The callback of a transaction or savepoint that the application has opened with `dataSource.transaction`, or a
- * channel's `onFailed`. Calls without a `tx` find it in the async context, and join it.
+ * channel's `onFailed`. Calls without a `tx` find it in the async context, and join it. Each instance is a "level": the
+ * transaction itself, a savepoint in it, or a call that has joined one of those.
  *
  * Every such transaction has one, so unlike a {@link Scope} it doesn't watch statements. It only keeps a call out of
  * savepoints that run beside it, and makes the commit or rollback wait for the calls that have joined.
@@ -41,10 +43,8 @@ export class AdoptedTransaction {
   state: 'open' | 'draining' | 'committing' | 'rolling back' | Fate = 'open';
   /** The modules' scopes around the callback. */
   private readonly outerScopes = Scope.all();
-  /** The ends of the latest savepoint and of the calls after it. A savepoint begins after all earlier ones. */
-  private running: Set<Promise<void>> | undefined;
-  /** The end of the latest savepoint, while that is running or waits for its turn. */
-  private savepoint: Promise<void> | undefined;
+  /** Orders the calls that have joined. Most transactions have none. */
+  private turns: Turns | undefined;
   /** Whether a call has failed, which may have aborted the transaction. */
   private hasFailedCall = false;
   /** The serialization failure or deadlock of a call, with which this level rejects instead of the call. */
@@ -219,7 +219,8 @@ export class AdoptedTransaction {
       } finally {
         if (this.isOpen) this.state = 'rolling back';
         this.caller = undefined;
-        if (this.running?.size) await Promise.all(this.running).finally(warnings.watchWaitForStatements());
+        const drained = this.turns?.drain();
+        if (drained) await drained;
       }
       if (this.conflict !== undefined) throw this.conflict;
       if (this.fatalError) throw this.fatalError;
@@ -238,24 +239,11 @@ export class AdoptedTransaction {
   }
 
   /** Runs `work` when it is its turn. It gets its own level, so that the calls of its hooks don't wait for it. */
-  private async takeTurn<T>(isSavepoint: boolean, work: () => Promise<T>): Promise<T> {
-    const running = (this.running ??= new Set());
-    const turn = isSavepoint && running.size > 0 ? Promise.all(running) : this.savepoint;
-    let end!: () => void;
-    const ended = new Promise<void>((resolve) => (end = resolve));
-    if (isSavepoint) {
-      running.clear();
-      this.savepoint = ended;
-    }
-    running.add(ended);
-    try {
-      if (turn) await turn.finally(warnings.watchWaitForLock(callSite()));
-      return await AdoptedTransaction.runLevel(this.source, (around) => around(this.tx, work), this, true);
-    } finally {
-      running.delete(ended);
-      if (this.savepoint === ended) this.savepoint = undefined;
-      end();
-    }
+  private takeTurn<T>(isSavepoint: boolean, work: () => Promise<T>): Promise<T> {
+    this.turns ??= new Turns(warnings);
+    return this.turns.take(isSavepoint, () =>
+      AdoptedTransaction.runLevel(this.source, (around) => around(this.tx, work), this, true),
+    );
   }
 
   /** Returns this level, or else the innermost one around it, to which a call that begins now belongs. */

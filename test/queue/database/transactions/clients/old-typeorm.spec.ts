@@ -1,3 +1,4 @@
+import { Module } from '@nestjs/common';
 import { DeliveriesModule, DeliveriesOptionsError } from 'nest-deliveries';
 import { DataSource } from 'typeorm';
 import { startApp } from '../../../../support/deliveries-app';
@@ -8,6 +9,7 @@ jest.mock('../../../../../libs/options/src/versions', () => ({
   findLoadedVersion: () => mockVersion,
 }));
 
+@Module({})
 class Database {}
 
 it.each([

@@ -152,6 +152,7 @@ export async function execute(app: Application, program: Step): Promise<Call[]> 
   async function runBody(call: Call, tx: unknown, ended: Promise<unknown>): Promise<void> {
     const afterEnd = ended.then(() => nextTurn());
     const closed = gate();
+    const afterClose = closed.passed.then(() => nextTurn());
     const startAfter = (moment: Promise<unknown>, start: () => unknown) =>
       started.push(moment.then(start).catch(ignore));
     try {
@@ -162,11 +163,7 @@ export async function execute(app: Application, program: Step): Promise<Call[]> 
         if (step.manner === 'catch') await start().catch(ignore);
         if (step.manner === 'void') started.push(start().catch(ignore));
         if (step.manner === 'closing') startAfter(closed.passed, start);
-        if (step.manner === 'ending')
-          startAfter(
-            closed.passed.then(() => nextTurn()),
-            start,
-          );
+        if (step.manner === 'ending') startAfter(afterClose, start);
         if (step.manner === 'late') startAfter(afterEnd, start);
         if (step.manner === 'later') startAfter(over.passed, start);
       }
