@@ -58,7 +58,8 @@ const wildcardPattern = /\*|(^|\.)[#>](\.|$)/;
  *
  * @param type stored with each event: 1 to 200 characters, without wildcards
  * @param options a number is ignored: it is the index in `names.map(deliveryEvent)`
- * @param options.subject returns what an event is about. Operators search for it, and see its story (timeline)
+ * @param options.subject returns what an event is about, or a list of up to five subjects. Each has its story
+ *   (timeline), and is a filter for operators
  * @throws HandlerDefinitionError
  */
 export function deliveryEvent<Payload = void>(

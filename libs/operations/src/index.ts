@@ -118,6 +118,7 @@ export { StoredSpellings } from './reading/search/stored-spellings';
 export type { Story, StoryEntry } from './reading/story/story';
 export {
   countsLabel,
+  progressLabel,
   statusCountLabels,
   truncatedStoryNotice,
   storyDeliveries,

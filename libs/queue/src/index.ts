@@ -306,7 +306,7 @@ export type { Groups } from './channels/rates/refused-groups';
 export type { BuiltInEvents } from './recording/reactions/built-in-events';
 export { eraseOwnedEvents } from './recording/reactions/owned-events';
 export { insertIncomingSql } from './core/delivery/incoming.sql';
-export { jsonText, maxPayloadBytes, optionalSubject } from './recording/record/check-draft';
+export { jsonText, maxPayloadBytes, optionalSubjects } from './recording/record/check-draft';
 export type { RecordedDelivery, RecordedEvent } from './recording/record/plan';
 export { DeliveryRecorder, type DraftOf } from './recording/record/delivery-recorder';
 export { adviceForJobOption, jobOptionError } from './recording/record/job-options';
@@ -318,7 +318,7 @@ export { withGetters } from './recording/record/instances/with-getters';
 export type { RowKey, RowKind } from './recording/rows/row-kind';
 export { asCause, currentCause } from './recording/story/cause';
 export { nameDeliveries, type Names, storedName } from './recording/story/names';
-export { callWithStory, storyCall, wholeEvent } from './recording/story/story.sql';
+export { callWithStory, isOfWholeEventSql, storyCall, wholeEvent } from './recording/story/story.sql';
 
 // Operators' changes, clean-up, subscriptions and schedules
 export {

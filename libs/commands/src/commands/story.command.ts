@@ -8,6 +8,7 @@ import {
   type MessageDelivery,
   otherSubjects,
   plainLine,
+  progressLabel,
   recipientLabels,
   repeatLabel,
   type Story,
@@ -60,6 +61,8 @@ export function printStory(story: Story): void {
   for (const entry of story.entries.filter((each) => statusCountLabels(each).length > 0)) {
     print(`The rest with the command list and --event-id ${entry.id}\n`);
   }
+  const progress = statusCountLabels(story).map(({ words }) => words);
+  if (progress.length > 0) print(`${progressLabel}: ${progress.join(', ')}. List them with --subject and --status.\n`);
   const matchedText = matchedNameText(story);
   const [subject] = otherSubjects(story);
   if (matchedText && subject !== undefined) printLines(`${matchedText} See the story of ${subject}.`);

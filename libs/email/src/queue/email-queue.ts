@@ -4,6 +4,7 @@ import { maxTenantLength } from '../../../handlers/src';
 import { DeliveriesLogger, integerAsText, isObject } from '../../../options/src';
 import {
   addressSubject,
+  type DeliveryEvent,
   type CallerTransaction,
   callSite,
   describeCallers,
@@ -12,7 +13,7 @@ import {
   InvalidDraftError,
   jsonText,
   maxPayloadBytes,
-  optionalSubject,
+  optionalSubjects,
   type QueueSeam,
   storedName,
 } from '../../../queue/src';
@@ -34,9 +35,9 @@ interface SendMailOptions {
   readonly tx?: Transaction | undefined;
   /**
    * Puts the email into the story of this subject, such as the id of an account or an order, like an event's `subject`.
-   * It is not encrypted, so use an id instead of personal data.
+   * A list has up to five. They are not encrypted, so use ids instead of personal data.
    */
-  readonly about?: string | number | bigint | null | undefined;
+  readonly about?: DeliveryEvent['subject'];
   /** Groups take turns, so that a password reset doesn't wait behind the group `newsletter`. Up to 150 characters. */
   readonly group?: string | null | undefined;
   /** Plain JSON for the handlers of `emailSent` and `gaveUp`. It is not encrypted. */
@@ -116,7 +117,7 @@ export class EmailQueue {
     return this.seam.recordWithRow(queuedEmailRows, () => {
       const settings = this.requireSettings();
       checkMail(mail);
-      const { tx, about, group, data, dedupeKey, expiresAtMs } = readOptions(options);
+      const { tx, about, alsoAbout, group, data, dedupeKey, expiresAtMs } = readOptions(options);
       const serialized = serialize(mail, settings.limitsFor(mail));
       if (!settings.allowsAddressLists && hasAddressList([mail.to, mail.cc, mail.bcc])) this.warnOfAddressList();
       const address = firstAddress(mail.to, mail.cc, mail.bcc, mail['envelope']?.to);
@@ -127,13 +128,10 @@ export class EmailQueue {
       const insert = async (joined: CallerTransaction, eventId: string): Promise<boolean> =>
         settings.store.insert(joined, eventId, await seal(eventId));
       const labels = { ...(group === null && templateOf(mail)), ...(about !== undefined && { about }) };
-      const event = queuedEmailEvent({
-        data,
-        group,
-        toHash,
-        ...labels,
-        ...(expiresAtMs !== undefined && { expiresAtMs }),
-      });
+      const event = queuedEmailEvent(
+        { data, group, toHash, ...labels, ...(expiresAtMs !== undefined && { expiresAtMs }) },
+        { subject: [toHash && addressSubject(toHash), ...alsoAbout] },
+      );
       if (dedupeKey === null) return { tx, event, insert, content: seal, key: undefined };
       const digests = settings.keys
         .dedupeDigestsOf(dedupeKey)
@@ -222,7 +220,8 @@ const laterAdvice = 'To send an email later, record an event for an @EmailHandle
 /** Checks the second argument of `sendMail`, and copies `data`, which the caller may change before it is written. */
 function readOptions(
   options: SendMailOptions,
-): Pick<SendMailOptions, 'tx'> & Omit<QueuedEmailPayload, 'toHash'> & { readonly dedupeKey: string | null } {
+): Pick<SendMailOptions, 'tx'> &
+  Omit<QueuedEmailPayload, 'toHash'> & { readonly dedupeKey: string | null; readonly alsoAbout: readonly string[] } {
   const advice = 'Write { tx, about, group, data, dedupeKey, expiresAt }';
   // A transaction is an instance of a class, or a function. Its fields would be reported as unknown options.
   const prototype: unknown = isObject(options) ? Object.getPrototypeOf(options) : undefined;
@@ -238,7 +237,7 @@ function readOptions(
     const instead = laterOptionPattern.test(unknown) ? laterAdvice : advice;
     throw new InvalidEmailError(`the option ${unknown}`, `is unknown. ${instead}`);
   }
-  const subject = readAbout(about);
+  const [subject, ...alsoAbout] = readAbout(about);
   const copied = copyData(
     data,
     maxDataBytes - (subject === undefined ? 0 : Buffer.byteLength(JSON.stringify(subject))),
@@ -246,6 +245,7 @@ function readOptions(
   return {
     tx,
     about: subject,
+    alsoAbout,
     group: readGroup(group),
     data: copied,
     dedupeKey: readDedupeKey(dedupeKey),
@@ -282,10 +282,10 @@ function readGroup(group: unknown): string | null {
   );
 }
 
-/** Checks the option `about` by the rules for an event's subject, and shortens a long one as a search does. */
-function readAbout(about: unknown): string | undefined {
-  const subject = withEmailErrors(() => optionalSubject(about, 'about', 'EmailQueue'));
-  return subject && storedName(subject);
+/** Checks the option `about` by the rules for an event's subjects, and shortens long ones as a search does. */
+function readAbout(about: unknown): string[] {
+  const subjects = withEmailErrors(() => optionalSubjects(about, 'about', 'EmailQueue'));
+  return [subjects ?? []].flat().map(storedName);
 }
 
 /** Checks the option `data` by the rules for payloads, and returns a copy. */

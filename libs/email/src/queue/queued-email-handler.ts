@@ -99,8 +99,7 @@ export const createQueuedEmailHandler = (store: EmailStore, module: string | und
   instance: new QueuedEmails(store),
   method: 'load',
   event: queuedEmailEvent,
-  // A group leads to the email's story too. An equal subject would replace it as a name, and filters would miss it.
-  subject: ({ about, group }: QueuedEmailPayload) => (about === group ? undefined : about),
+  subject: ({ about }: QueuedEmailPayload) => about,
   options: {
     name: queuedEmailHandler,
     ...(module !== undefined && { module }),

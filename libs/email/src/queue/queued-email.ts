@@ -1,5 +1,5 @@
 import { deliveryEvent, type Handled } from '../../../deliveries/src';
-import { addressSubject, queuedEmailType } from '../../../queue/src';
+import { queuedEmailType } from '../../../queue/src';
 
 /** The payload of a queued email's event and delivery. The email itself is in the table `queued_emails`. */
 export interface QueuedEmailPayload {
@@ -9,7 +9,10 @@ export interface QueuedEmailPayload {
   readonly toHash: string | null;
   /** The name of the template, by which operators tell emails apart. It is stored only for an email without a group. */
   readonly template?: string;
-  /** The option `about`. It becomes the subject of the delivery, because that of the event is the address. */
+  /**
+   * The first subject in the option `about`. It becomes that of the delivery, because the event's first one is the
+   * address. The others follow the address.
+   */
   readonly about?: string;
   /**
    * The option `expiresAt`, in ms since 1970. It is not the delivery's `deadline`, with which the workers of every
@@ -19,9 +22,7 @@ export interface QueuedEmailPayload {
 }
 
 /** Creates the event of a queued email. */
-export const queuedEmailEvent = deliveryEvent<QueuedEmailPayload>(queuedEmailType, {
-  subject: ({ toHash }) => (toHash === null ? undefined : addressSubject(toHash)),
-});
+export const queuedEmailEvent = deliveryEvent<QueuedEmailPayload>(queuedEmailType);
 
 /**
  * The event that `EmailQueue.sendMail` records. Its handler is named `email-queue`. Use it in `emailSent(queuedEmail,

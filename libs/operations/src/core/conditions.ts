@@ -47,10 +47,13 @@ export interface Cursor {
   readonly id: string;
   /** Whether the list is ordered by id only. */
   readonly walked?: boolean;
+  /** The row's event, if the list is ordered by event, as that of a subject is. */
+  readonly eventId?: string | undefined;
 }
 
 /** Serialises a cursor as the `next` of a page. */
-export const formatCursor = ({ us, id, walked }: Cursor): string => `${us}_${id}${walked ? '_walked' : ''}`;
+export const formatCursor = ({ us, id, walked, eventId }: Cursor): string =>
+  [us, id, eventId ?? (walked ? 'walked' : [])].flat().join('_');
 
 /** A cursor before every row, for use as the `after` of a list's first page. */
 export const listStart = formatCursor({ us: '99999999999999999', id: 'ffffffff-ffff-ffff-ffff-ffffffffffff' });
@@ -63,10 +66,12 @@ export const listStart = formatCursor({ us: '99999999999999999', id: 'ffffffff-f
 export function readCursor(after: unknown): Cursor | undefined {
   if (after === undefined) return undefined;
   const [us, id, ...rest] = typeof after === 'string' ? after.split('_') : [];
-  const walked = rest.length === 1 && rest[0] === 'walked';
+  const order = rest.join('_');
+  const eventId = isUuid(order) ? order : undefined;
+  const walked = order === 'walked' || eventId !== undefined;
   // PostgreSQL's times begin 2 * 10^17 µs before 1970.
   if (us !== undefined && /^(\d{1,18}|-\d{1,17})$/.test(us) && isUuid(id) && (walked || rest.length === 0)) {
-    return { us, id, walked };
+    return { us, id, walked, ...(eventId && { eventId }) };
   }
   throw new InvalidRequestError('after', 'must be the `next` of another page');
 }
@@ -154,6 +159,13 @@ export interface DeliveryConditions {
   readonly state?: PendingState | readonly PendingState[];
   /** Name of a handler of any application, also of an email handler or a handler of the inbox. */
   readonly handler?: string;
+  /**
+   * A subject of the event or of the delivery, exactly. It doesn't select what handlers have recorded in turn, or the
+   * webhooks of `publish`, which have no event.
+   */
+  readonly subject?: string;
+  /** What the option `tenant` of the handler has returned, or the group of a queued email. */
+  readonly tenant?: string;
   /** Name of the channel. */
   readonly channel?: string;
   readonly lane?: string;
@@ -213,6 +225,8 @@ export const conditionTexts: Readonly<Record<keyof DeliveryConditions, Condition
     choices: pendingStates,
   },
   handler: { label: 'Handler', description: 'of this handler', value: 'name' },
+  subject: { label: 'Subject', description: 'of the events with exactly this subject', value: 'text' },
+  tenant: { label: 'Tenant', description: 'whose handler has given them this tenant', value: 'text' },
   channel: { label: 'Channel', description: 'of this channel', value: 'name' },
   lane: { label: 'Lane', description: 'of this lane', value: 'lane' },
   orderingKey: { label: 'Ordering key', description: 'with this ordering key', value: 'key' },
@@ -312,6 +326,8 @@ export function checkConditions(conditions: DeliveryConditions): void {
   }
   for (const name of [
     'handler',
+    'subject',
+    'tenant',
     'channel',
     'lane',
     'orderingKey',
@@ -321,6 +337,9 @@ export function checkConditions(conditions: DeliveryConditions): void {
     'customer',
   ] as const) {
     optionalText(conditions[name], name);
+  }
+  if (conditions.tenant !== undefined && conditions.channel !== undefined && !hasHandlers(conditions.channel)) {
+    throw new InvalidRequestError('tenant', 'selects only the deliveries of handlers. For other channels, use lane');
   }
   for (const name of ['from', 'until', 'createdAfter', 'createdBefore'] as const) {
     optionalInstant(conditions[name], name);

@@ -56,11 +56,22 @@ export const filterValues = (view: View, conditions: DeliveryConditions): Filter
 });
 
 /** The visible fields of the filter form in an application that has only handlers. */
-const handlerFilterFields: readonly ConditionName[] = ['handler', 'error', 'orderingKey', 'eventId', 'from', 'until'];
+const handlerFilterFields: readonly ConditionName[] = [
+  'handler',
+  'subject',
+  'tenant',
+  'error',
+  'orderingKey',
+  'eventId',
+  'from',
+  'until',
+];
 /** The visible fields of the filter form in an application that has other channels besides handlers. */
 const allFilterFields: readonly ConditionName[] = [
   'channel',
   'handler',
+  'subject',
+  'tenant',
   'lane',
   'error',
   'destination',

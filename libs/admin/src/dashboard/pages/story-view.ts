@@ -1,12 +1,14 @@
 import { card, html, type Html } from '../../../../pages/src';
 import {
   countsLabel,
+  type DeliveryConditions,
   statusCountLabels,
   truncatedStoryNotice,
   storyDeliveries,
   entryHeading,
   explainEmailError,
   type MessageDelivery,
+  progressLabel,
   recipientLabels,
   repeatLabel,
   type Story,
@@ -45,6 +47,7 @@ export const storyView = (view: View, story: Story, hindrances: Hindrances): Htm
     'story',
     card(
       { isFlush: true },
+      progressView(view, story),
       html`<ol class="story" aria-label="Story">
         ${story.entries.map((entry) => storyEntryView(view, story, entry, hindrances))}
       </ol>`,
@@ -78,12 +81,22 @@ function storyEntryView(view: View, story: Story, entry: StoryEntry, hindrances:
   </li>`;
 }
 
+/** Renders counts by status as links to their lists, which have the bulk actions. */
+const countLinks = (view: View, counted: Story | StoryEntry, conditions: DeliveryConditions): Html[] =>
+  statusCountLabels(counted).map(
+    ({ status, words }, index) =>
+      html`${index > 0 && ', '}${link(view, messagesHref({ ...conditions, status }), words)}`,
+  );
+
+/** Renders the progress of a subject: how many of its deliveries have each status, on all pages of its story. */
+function progressView(view: View, story: Story): Html | false {
+  const links = countLinks(view, story, { subject: story.text });
+  return links.length > 0 && html`<header><span><span class="dim">${progressLabel}:</span> ${links}</span></header>`;
+}
+
 /** Renders the counts of an event with too many deliveries to list. They come first, since 100 rows may follow. */
 function countsView(view: View, entry: StoryEntry): Html | false {
-  const links = statusCountLabels(entry).map(({ status, words }, index) => {
-    const href = messagesHref({ eventId: entry.id, status });
-    return html`${index > 0 && ', '}${link(view, href, words)}`;
-  });
+  const links = countLinks(view, entry, { eventId: entry.id });
   return links.length > 0 && html`<li><span class="dim">${countsLabel}</span> <span>${links}</span></li>`;
 }
 

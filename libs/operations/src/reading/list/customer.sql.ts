@@ -3,8 +3,9 @@
 // large customer therefore scans the newest deliveries instead, and uses the indexes only if that would cost more.
 import { isHandlerChannelSql, onlyRow, type SqlRunner, storedTenantSql } from '../../../../queue/src';
 import { Parameters } from '../../core/sql/parameters';
+import { deliveryIdsOfNameSql } from '../../core/sql/subject.sql';
 
-/** The value of the condition `customer`, and the forms in which recipients may have it. */
+/** The value of the condition `customer`, and the forms in which recipients may have it. A `tenant` has no such forms. */
 export interface Customer {
   readonly value: string;
   /** JSON values, one of which a recipient must contain. */
@@ -38,10 +39,13 @@ const isTenantSql = ({ value }: CustomerPlaceholders): string =>
 export const isOfCustomerSql = (customer: CustomerPlaceholders): string =>
   `((${inRecipientSql(customer)} OR ${isTenantSql(customer)}) IS TRUE)`;
 
-/** SQL condition that finds the deliveries `d` that may belong to the customer, through the customer's indexes. */
+/**
+ * SQL condition that finds the deliveries `d` that may belong to the customer, through the customer's indexes. A tenant
+ * that is also a subject or an ordering key is stored only once, so names of every kind count.
+ */
 export const mayBeOfCustomerSql = (schema: string, customer: CustomerPlaceholders): string => `(
   ${inRecipientSql(customer)} OR d.id = ANY (ARRAY (
-    SELECT s.delivery_id FROM ${schema}.delivery_subjects s WHERE s.name = ${customer.value} AND s.kind = 'account')))`;
+    SELECT unnest(${deliveryIdsOfNameSql(schema)}) FROM ${schema}.delivery_subjects s WHERE s.name = ${customer.value})))`;
 
 /** Whether the customer's indexes have more than `count` entries for it. Bitmap scans must be enabled. */
 export async function isLargerThan(run: SqlRunner, schema: string, given: Customer, count: number): Promise<boolean> {
@@ -62,10 +66,10 @@ export async function hasDeliveries(run: SqlRunner, schema: string, given: Custo
   const customer = addCustomer(parameters, given);
   const text = `
 SELECT EXISTS (SELECT FROM ${schema}.deliveries d WHERE ${inRecipientSql(customer)}) OR EXISTS (
-  SELECT FROM (SELECT s.delivery_id, s.kind FROM ${schema}.delivery_subjects s
+  SELECT FROM (SELECT s.event_id, s.delivery_id FROM ${schema}.delivery_subjects s
                 WHERE s.name = ${customer.value} ORDER BY s.event_id DESC LIMIT ${maxCheckedNames}) s
-   CROSS JOIN LATERAL (SELECT FROM ${schema}.deliveries d WHERE d.id = s.delivery_id AND (${isTenantSql(customer)}) IS TRUE
-                        LIMIT 1) d
-   WHERE s.kind = 'account') AS "isFound"`;
+   CROSS JOIN LATERAL (SELECT FROM ${schema}.deliveries d
+                        WHERE d.id = ANY (${deliveryIdsOfNameSql(schema)}) AND (${isTenantSql(customer)}) IS TRUE
+                        LIMIT 1) d) AS "isFound"`;
   return onlyRow(await run<{ isFound: boolean }>(text, parameters.values)).isFound;
 }

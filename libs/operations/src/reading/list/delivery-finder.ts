@@ -36,12 +36,13 @@ import {
   listSql,
   nextPendingIdSql,
   listByIdSql,
+  listBySubjectSql,
   sortedByIdSql,
 } from './list.sql';
 import { readPayloads } from './payloads.sql';
 import { RecipientShapes } from './recipient-shapes';
 import { type OperationScope, Selection } from './selection';
-import { countStates, maxCheckedRows, type StateCounts } from './state-counts';
+import { countStates, countSubjectStates, maxCheckedRows, type StateCounts } from './state-counts';
 import { numberAsText, read } from '../../core/read';
 
 /** Filter and page of `list`. */
@@ -68,6 +69,8 @@ const maxSortedPending = 5_000;
 const maxSortedOfCustomer = 500;
 /** How many rows a scan can check for the cost of reading one delivery through the indexes of its customer. */
 const scannedRowsPerLookup = 4;
+/** Maximum number of a subject's deliveries to check for a page, if few of them match the other conditions. */
+const maxScannedOfSubject = 100_000;
 /** How long `list` continues a scan by id that has found nothing yet. */
 const emptyScanBudgetMs = 500;
 /** The time that a count of deliveries may take. A count that would take longer is returned as capped. */
@@ -103,7 +106,7 @@ export class DeliveryFinder {
     input: DeliveryConditions,
     purpose?: Omit<OperationScope, 'revivable'>,
   ): Promise<(more?: DeliveryConditions) => Selection> {
-    const conditions = input?.customer === undefined ? input : { ...input, customer: numberAsText(input.customer) };
+    const conditions = withNumbersAsText(input);
     checkConditions(conditions);
     await this.refuseCustomerOfWebhooks(conditions);
     const customer = conditions.customer === undefined ? undefined : await this.describeCustomer(conditions.customer);
@@ -126,16 +129,13 @@ export class DeliveryFinder {
     const select = await this.selector(conditions);
     return this.database.read(async (run) => {
       await allowBitmaps(run, conditions);
-      const customer = select().indexedCustomer;
-      const found = customer
-        ? await this.readCustomerPage(run, select, customer, request)
-        : await this.readPage(run, select, request);
+      const found = await this.readPage(run, select, request);
       const { rows, next, searchedTo, asOf } = withPayloads ? await this.addPayloads(run, found) : found;
       return { deliveries: rows, next: next && formatCursor(next), searchedTo: searchedTo ?? null, asOf };
     });
   }
 
-  /** Whether a list with this `customer` would have a delivery. It may miss a tenant whose name is also a subject. */
+  /** Whether a list with this `customer` would have a delivery. */
   async hasCustomer(value: string): Promise<boolean> {
     const customer = await this.describeCustomer(value);
     return this.database.read(async (run) => {
@@ -158,8 +158,21 @@ export class DeliveryFinder {
     return { value, recipientPatterns: await this.shapes.patternsFor(value) };
   }
 
-  /** Reads a page by time or, with many pending deliveries, by id. The search may stop before the page is full. */
-  private async readPage(run: SqlRunner, select: () => Selection, { from, limit }: PageRequest): Promise<ScannedPage> {
+  /** Reads a page through the index that suits the conditions. The search may stop before the page is full. */
+  private async readPage(run: SqlRunner, select: () => Selection, request: PageRequest): Promise<ScannedPage> {
+    const { indexedCustomer, indexedSubject, isScheduledOnly } = select();
+    if (indexedCustomer) return this.readCustomerPage(run, select, indexedCustomer, request);
+    if (indexedSubject === undefined) return this.readPlainPage(run, select, request);
+    if (isScheduledOnly) return scanPage(run, select(), request, false, maxScannedRows);
+    return readSubjectPage(run, select().withinSubject(), indexedSubject, request);
+  }
+
+  /** Reads a page by time or, with many pending deliveries, by id. */
+  private async readPlainPage(
+    run: SqlRunner,
+    select: () => Selection,
+    { from, limit }: PageRequest,
+  ): Promise<ScannedPage> {
     const walked = from?.walked || (await this.hasTooManyToSort(run, select()));
     const scanFrom = (start: Cursor | undefined): Promise<ScannedPage> =>
       scanPage(run, select(), { from: start, limit }, walked, maxScannedRows);
@@ -302,7 +315,7 @@ export class DeliveryFinder {
     if (!select().isCountable) return undefined;
     return this.database.read(async (run) => {
       await allowBitmaps(run, conditions);
-      if (await this.hasTooLargeCustomer(run, select())) return undefined;
+      if (await this.hasTooLongHistory(run, select())) return undefined;
       return countOnce(run, select(), maxCount + 1);
     });
   }
@@ -312,7 +325,9 @@ export class DeliveryFinder {
     const select = await this.selector({ ...conditions, status: undefined, state: undefined });
     return this.database.read(async (run) => {
       await allowBitmaps(run, conditions);
-      if (!(await this.hasTooLargeCustomer(run, select()))) return countStates(run, select);
+      const { indexedSubject } = select();
+      if (indexedSubject !== undefined) return countSubjectStates(run, select().withinSubject(), indexedSubject);
+      if (!(await this.hasTooLongHistory(run, select()))) return countStates(run, select);
       return countStates(run, (group) => select(group).scanningCustomer());
     }, countBudgetMs);
   }
@@ -340,9 +355,10 @@ export class DeliveryFinder {
     return readsAllPending && this.hasTooManyPending(run, channel);
   }
 
-  /** Whether the selection would read a customer's history that is longer than what an open page may count. */
-  private async hasTooLargeCustomer(run: SqlRunner, { indexedCustomer }: Selection): Promise<boolean> {
-    return indexedCustomer !== undefined && isLargerThan(run, this.queue.schema, indexedCustomer, maxCheckedRows);
+  /** Whether the selection would read more of a customer's or a subject's history than an open page may count. */
+  private async hasTooLongHistory(run: SqlRunner, { indexedCustomer, indexedSubject }: Selection): Promise<boolean> {
+    const named = indexedSubject === undefined ? indexedCustomer : { value: indexedSubject, recipientPatterns: [] };
+    return named !== undefined && isLargerThan(run, this.queue.schema, named, maxCheckedRows);
   }
 
   /** Whether this channel has too many pending deliveries to sort them. Null stands for all channels. */
@@ -350,6 +366,13 @@ export class DeliveryFinder {
     const rows = await run<{ crowd: boolean }>(hasTooManyPendingSql(this.queue.schema), [channel, maxSortedPending]);
     return onlyRow(rows).crowd;
   }
+}
+
+/** Converts the numbers that a program passes as names to text, as recording does. */
+function withNumbersAsText(conditions: DeliveryConditions): DeliveryConditions {
+  const given = (['customer', 'subject', 'tenant'] as const).filter((name) => conditions?.[name] !== undefined);
+  if (given.length === 0) return conditions;
+  return { ...conditions, ...Object.fromEntries(given.map((name) => [name, numberAsText(conditions[name])])) };
 }
 
 /**
@@ -405,6 +428,21 @@ async function scanPage(
   return toScannedPage(await run<PageRow>(text, selection.values), limit, walked);
 }
 
+/**
+ * Reads a page of a subject's deliveries. Its cursors have the event, because the list is ordered by it.
+ *
+ * @param selection has the other conditions
+ */
+async function readSubjectPage(
+  run: SqlRunner,
+  selection: Selection,
+  subject: string,
+  { from, limit }: PageRequest,
+): Promise<ScannedPage> {
+  const text = listBySubjectSql(selection, subject, from, limit + 1, maxScannedOfSubject);
+  return toScannedPage(await run<PageRow>(text, selection.values), limit, true, { isByEvent: true });
+}
+
 /** A page, the start of the next one, and, if the search stopped early, the time that it reached. */
 interface ScannedPage {
   readonly rows: readonly DeliverySummary[];
@@ -421,6 +459,7 @@ interface EdgeRow {
   readonly edge_at: Date | null;
   readonly edge_us: string | null;
   readonly edge_id: string | null;
+  readonly edge_event_id: string | null;
 }
 
 /** A delivery in the result of a list statement, with its sort time in µs since 1970. */
@@ -432,15 +471,25 @@ type PageRow = ListRow | (EdgeRow & { readonly id: null });
  * Builds a page from the rows of a list statement. The next page starts after the last row of a full page, or where the
  * search stopped early.
  */
-function toScannedPage(all: readonly PageRow[], limit: number, walked: boolean): ScannedPage {
+function toScannedPage(
+  all: readonly PageRow[],
+  limit: number,
+  walked: boolean,
+  { isByEvent = false } = {},
+): ScannedPage {
   const found = all.filter((row): row is ListRow => row.id !== null);
   const rows = found
     .slice(0, limit)
-    .map(({ at_us: _1, edge_id: _2, edge_at: _3, edge_us: _4, as_of: _5, ...row }) => row);
-  const { edge_us: us, edge_id: id, edge_at: at, as_of: asOf } = all[0]!;
-  const cursors = found.map((row) => ({ us: row.at_us, id: row.id, walked }));
+    .map(({ at_us: _1, edge_id: _2, edge_at: _3, edge_us: _4, as_of: _5, edge_event_id: _6, ...row }) => row);
+  const { edge_us: us, edge_id: id, edge_at: at, edge_event_id: eventId, as_of: asOf } = all[0]!;
+  const cursors = found.map((row) => ({
+    us: row.at_us,
+    id: row.id,
+    walked,
+    ...(isByEvent && { eventId: row.eventId }),
+  }));
   const page = { rows, cursors, next: undefined, searchedTo: undefined, asOf };
   if (found.length > limit) return { ...page, next: cursors[limit - 1] };
   if (us === null || id === null || at === null) return page;
-  return { ...page, next: { us, id, walked }, searchedTo: at };
+  return { ...page, next: { us, id, walked, ...(eventId && { eventId }) }, searchedTo: at };
 }

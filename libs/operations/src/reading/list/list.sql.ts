@@ -4,6 +4,7 @@
 import { byId, handlerNameSql, isHandlerChannelSql, NamedSql } from '../../../../queue/src';
 import { shownChannelSql } from '../../core/sql/incoming.sql';
 import { waitingChannelsSql, waitingSql } from '../../core/sql/pairs.sql';
+import { subjectDeliveriesSql } from '../../core/sql/subject.sql';
 import type { Selection } from './selection';
 import { runColumns, summaryColumns } from '../../core/views';
 
@@ -11,6 +12,7 @@ import { runColumns, summaryColumns } from '../../core/views';
 export interface ListPosition {
   readonly us: string;
   readonly id: string;
+  readonly eventId?: string | undefined;
 }
 
 const maxUuid = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
@@ -118,6 +120,43 @@ export function listByIdSql(
   return pageSql(selection, found, 'id', pageLimit);
 }
 
+/** Returns a subquery for the first `maxRows` deliveries of a subject after a position, newest first. */
+export function walkSubjectSql(
+  selection: Selection,
+  subject: string,
+  after: ListPosition | undefined,
+  maxRows: number,
+): string {
+  const id = after?.id ?? maxUuid;
+  const position = { eventId: selection.add(after?.eventId ?? id, 'uuid'), id: selection.add(id, 'uuid') };
+  return `${subjectDeliveriesSql(selection.schema, selection.add(subject, 'text'), position)} LIMIT ${maxRows}`;
+}
+
+/**
+ * Builds the statement for a page of a subject, in the order of its events, newest first. It checks at most
+ * `maxScannedRows` rows.
+ *
+ * @param selection has the other conditions
+ */
+export function listBySubjectSql(
+  selection: Selection,
+  subject: string,
+  after: ListPosition | undefined,
+  limit: number,
+  maxScannedRows: number,
+): string {
+  const pageLimit = selection.add(limit, 'bigint');
+  const found = `WITH found AS MATERIALIZED (
+  SELECT * FROM (
+    SELECT d.created_at AS at, d.id, d.event_id, ${selection.allConditionsSql} AS fits,
+           row_number() OVER (ROWS CURRENT ROW) = ${maxScannedRows} AS last
+      FROM (${walkSubjectSql(selection, subject, after, maxScannedRows)}) d) seen
+   WHERE seen.fits OR seen.last
+   LIMIT ${pageLimit}
+)`;
+  return pageSql(selection, found, '(event_id, id)', pageLimit);
+}
+
 /** Builds the statement for a page in the order of ids, which reads and sorts all matching deliveries. */
 export function sortedByIdSql(selection: Selection, after: ListPosition | undefined, limit: number): string {
   const pageLimit = selection.add(limit, 'bigint');
@@ -137,14 +176,15 @@ const asOfColumn = `date_trunc('milliseconds', statement_timestamp()) + interval
 /**
  * Completes a list statement: it cuts the CTE `found` to one page, and adds the columns of each delivery.
  *
- * @param key the sort key, in terms of the columns `at` and `id`
+ * @param key the sort key, in terms of the columns `at`, `event_id` and `id`
  */
 function pageSql({ schema }: Selection, found: string, key: string, pageLimit: string, direction = 'DESC'): string {
-  const sortKeyFor = (alias: string): string => key.replaceAll(/\b(at|id)\b/g, `${alias}.$1`);
+  const sortKeyFor = (alias: string): string => key.replaceAll(/\b(at|event_id|id)\b/g, `${alias}.$1`);
+  const edgeEventId = key.includes('event_id') ? 'edge.event_id' : 'NULL';
   return `${found}, edge AS MATERIALIZED (
-  SELECT at, id FROM found WHERE last ORDER BY ${sortKeyFor('found')} DESC LIMIT 1
+  SELECT * FROM found WHERE last ORDER BY ${sortKeyFor('found')} DESC LIMIT 1
 ), page AS MATERIALIZED (
-  SELECT f.at, f.id
+  SELECT f.*
     FROM found f
    WHERE f.fits AND NOT EXISTS (SELECT FROM edge WHERE ${sortKeyFor('f')} < ${sortKeyFor('edge')})
    ORDER BY ${sortKeyFor('f')} ${direction}
@@ -152,7 +192,7 @@ function pageSql({ schema }: Selection, found: string, key: string, pageLimit: s
 )
 SELECT ${summaryColumns}, ${runColumns},
        (extract(epoch FROM page.at) * 1000000)::bigint::text AS at_us, edge.id AS edge_id, edge.at AS edge_at,
-       (extract(epoch FROM edge.at) * 1000000)::bigint::text AS edge_us, ${asOfColumn}
+       (extract(epoch FROM edge.at) * 1000000)::bigint::text AS edge_us, ${edgeEventId} AS edge_event_id, ${asOfColumn}
   FROM (SELECT 1) always
   LEFT JOIN (page JOIN ${schema}.deliveries d ON ${byId('d', 'page.id')}) ON true
   LEFT JOIN edge ON true

@@ -1,8 +1,9 @@
-import { NamedSql, wholeEvent } from '../../../../queue/src';
+import { NamedSql } from '../../../../queue/src';
+import { deliveryIdsOfNameSql } from '../../core/sql/subject.sql';
 import { summaryColumns } from '../../core/views';
 
 /**
- * The newest deliveries with a name, or whose event has it as its subject. An event's id is lower than those of its
+ * The newest deliveries with a name, or whose event has it as a subject. An event's id is lower than those of its
  * deliveries.
  *
  * The ordering key of a received message is stored as the `$digest` of its name.
@@ -12,8 +13,7 @@ export const namedDeliveriesSql = (limit: number): NamedSql<'name' | 'digest' | 
     const newest = (where: string): string => `(
   SELECT ${summaryColumns} FROM ${schema}.delivery_subjects s CROSS JOIN LATERAL (
     SELECT * FROM ${schema}.deliveries d
-     WHERE d.id = ANY (CASE WHEN s.delivery_id <> '${wholeEvent}' THEN ARRAY[s.delivery_id]
-                            ELSE (SELECT e.delivery_ids FROM ${schema}.events e WHERE e.id = s.event_id) END)
+     WHERE d.id = ANY (${deliveryIdsOfNameSql(schema)})
        AND d.id < $before::uuid
      ORDER BY d.id DESC LIMIT ${limit}) d
    WHERE ${where} AND s.event_id < $before::uuid ORDER BY s.event_id DESC LIMIT ${limit})`;

@@ -10,6 +10,7 @@ import {
   lastErrorPlaceSql,
   retryRefusal,
   runningSince,
+  storedName,
   unfinished,
 } from '../../../../queue/src';
 import {
@@ -26,6 +27,7 @@ import { idsBetween } from '../../core/id-range';
 import { storedChannels } from '../../core/sql/incoming.sql';
 import { endedPairsSql, waitingChannelsSql } from '../../core/sql/pairs.sql';
 import { Parameters } from '../../core/sql/parameters';
+import { hasSubjectSql, subjectDeliveryIdsSql } from '../../core/sql/subject.sql';
 import { addCustomer, type Customer, isOfCustomerSql, mayBeOfCustomerSql } from './customer.sql';
 import { type PendingRange, pendingRanges, withErrorRange } from '../../core/sql/pending.sql';
 
@@ -57,6 +59,10 @@ function selectedChannels({ channel, handler }: DeliveryConditions): readonly st
   return handler === undefined ? undefined : handlerChannels;
 }
 
+/** A tenant is found like a customer that no recipient has. */
+const asCustomer = (tenant: string | undefined): Customer | undefined =>
+  tenant === undefined ? undefined : { value: tenant, recipientPatterns: [] };
+
 /** The condition whose index a selection uses; `none` for the index on all ended deliveries. */
 type IndexedCondition =
   | 'none'
@@ -67,7 +73,9 @@ type IndexedCondition =
   | 'orderingKey'
   | 'ids'
   | 'eventId'
-  | 'customer';
+  | 'subject'
+  | 'customer'
+  | 'tenant';
 
 /**
  * SQL that selects deliveries, built from the conditions that are given. All parts share the parameters in `values`.
@@ -102,7 +110,7 @@ export class Selection extends Parameters {
    * Chooses the index for the conditions, and turns their values into parameters.
    *
    * @param customer must be given with the condition `customer`
-   * @param scansCustomer checks that condition row by row, instead of using its indexes
+   * @param scansCustomer checks `customer` and `tenant` row by row, instead of using their indexes
    */
   constructor(
     readonly schema: string,
@@ -117,7 +125,7 @@ export class Selection extends Parameters {
     const status = this.states ? 'pending' : conditions.status;
     this.statuses = status === undefined ? defaultStatuses(conditions, purpose) : [status];
     this.indexedCondition = chooseIndexedCondition(
-      scansCustomer ? { ...conditions, customer: undefined } : conditions,
+      scansCustomer ? { ...conditions, customer: undefined, tenant: undefined } : conditions,
       this.statuses,
     );
     this.channelPlaceholders = selectedChannels(conditions)
@@ -140,21 +148,32 @@ export class Selection extends Parameters {
       ...(ownSql ? [ownSql((value, type) => this.add(value, type))] : []),
       ...(purpose ? this.changeableConditions(purpose) : []),
     ];
-    // All deliveries of an event are read anyway, so a page checks them all. IS TRUE keeps the planner on the primary
-    // key.
-    const checksAll = this.indexedCondition === 'eventId' && others.length > 0;
+    // All deliveries of an event or a subject are read anyway, so a page checks them all. IS TRUE keeps the planner on
+    // the primary key.
+    const checksAll = ['eventId', 'subject'].includes(this.indexedCondition) && others.length > 0;
     this.coveredSql = checksAll ? `${indexed} AND (${others.join(' AND ')}) IS TRUE` : indexed;
     this.uncoveredSql = checksAll ? [] : others;
   }
 
-  /** Returns a new selection of the same deliveries, which checks the condition `customer` row by row. */
+  /** Returns a new selection of the same deliveries, which checks `customer` and `tenant` row by row. */
   scanningCustomer(): Selection {
     return new Selection(this.schema, this.conditions, this.customer, this.purpose, true);
   }
 
-  /** The customer through whose indexes the deliveries are found, if any. */
+  /** Returns a new selection with all conditions but `subject`, to check them during a walk through that subject. */
+  withinSubject(): Selection {
+    return new Selection(this.schema, { ...this.conditions, subject: undefined }, this.customer, this.purpose, true);
+  }
+
+  /** The customer or tenant through whose indexes the deliveries are found, if any. */
   get indexedCustomer(): Customer | undefined {
+    if (this.indexedCondition === 'tenant') return asCustomer(this.conditions.tenant);
     return this.indexedCondition === 'customer' ? this.customer : undefined;
+  }
+
+  /** The stored name of the subject through which the deliveries are found, if any. */
+  get indexedSubject(): string | undefined {
+    return this.indexedCondition === 'subject' ? storedName(this.conditions.subject!) : undefined;
   }
 
   /** Whether it selects only scheduled deliveries, which are listed soonest first. */
@@ -257,7 +276,9 @@ export class Selection extends Parameters {
       orderingKey: `${unfinished('d')} AND d.status = 'failed'`,
       ids: `d.status <> 'pending'`,
       eventId: `d.status || '' <> 'pending'`,
+      subject: `d.status || '' <> 'pending'`,
       customer: `d.status <> 'pending'`,
+      tenant: `d.status || '' <> 'pending'`,
     }[this.indexedCondition];
     return `SELECT ${columns} FROM ${this.schema}.deliveries d
              WHERE ${this.statusAndChannelSql} AND ${index} AND ${this.coveredSql}
@@ -334,9 +355,9 @@ export class Selection extends Parameters {
       : 'true';
   }
 
-  /** Whether the rows are found by id, event or recipient, in any status and channel. */
+  /** Whether the rows are found by id, event, name or recipient, in any status and channel. */
   private get isDirectLookup(): boolean {
-    return ['ids', 'eventId', 'customer'].includes(this.indexedCondition);
+    return ['ids', 'eventId', 'subject', 'customer', 'tenant'].includes(this.indexedCondition);
   }
 
   /**
@@ -367,7 +388,7 @@ export class Selection extends Parameters {
 
   /** Builds the SQL for each given condition that an index could cover, by the condition's name. */
   private indexableConditions(): Map<IndexedCondition, string> {
-    const { channel, handler, lane, orderingKey, destination, error, ids, eventId } = this.conditions;
+    const { channel, handler, lane, orderingKey, destination, error, ids, eventId, subject, tenant } = this.conditions;
     const fits = new Map<IndexedCondition, string>();
     const equal = (name: IndexedCondition, column: string, value: string | undefined): void => {
       if (value !== undefined) fits.set(name, `d.${column} = ${this.add(value, 'text')}`);
@@ -394,11 +415,19 @@ export class Selection extends Parameters {
         this.indexedCondition === 'eventId' ? `d.id = ANY (ARRAY (${tree}))` : `(d.id IN (${tree})) IS TRUE`,
       );
     }
-    if (this.customer) {
-      const customer = addCustomer(this, this.customer);
-      const candidates = this.indexedCondition === 'customer' ? mayBeOfCustomerSql(this.schema, customer) : 'true';
-      fits.set('customer', `${candidates} AND ${isOfCustomerSql(customer)}`);
+    if (subject !== undefined) {
+      const name = this.add(storedName(subject), 'text');
+      const found = `d.id = ANY (ARRAY (${subjectDeliveryIdsSql(this.schema, name)}))`;
+      fits.set('subject', this.indexedCondition === 'subject' ? found : hasSubjectSql(this.schema, name));
     }
+    const ofCustomer = (name: IndexedCondition, given: Customer | undefined): void => {
+      if (!given) return;
+      const customer = addCustomer(this, given);
+      const candidates = this.indexedCondition === name ? mayBeOfCustomerSql(this.schema, customer) : 'true';
+      fits.set(name, `${candidates} AND ${isOfCustomerSql(customer)}`);
+    };
+    ofCustomer('customer', this.customer);
+    ofCustomer('tenant', asCustomer(tenant));
     return fits;
   }
 
@@ -467,6 +496,8 @@ function chooseIndexedCondition(conditions: DeliveryConditions, statuses: readon
   if (conditions.ids !== undefined) return 'ids';
   if (conditions.customer !== undefined) return 'customer';
   if (conditions.eventId !== undefined) return 'eventId';
+  if (conditions.subject !== undefined) return 'subject';
+  if (conditions.tenant !== undefined) return 'tenant';
   if (conditions.orderingKey !== undefined && only('pending', 'failed')) return 'orderingKey';
   if (conditions.destination !== undefined && only('failed')) return 'destination';
   if (conditions.lane !== undefined && only('failed')) return 'lane';

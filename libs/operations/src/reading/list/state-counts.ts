@@ -1,5 +1,6 @@
 import { type DeliveryStatus, type PendingState, type SqlRunner, stateSql } from '../../../../queue/src';
 import type { DeliveryConditions } from '../../core/conditions';
+import { walkSubjectSql } from './list.sql';
 import type { Selection } from './selection';
 import type { CappedCount } from '../../core/views';
 
@@ -39,6 +40,27 @@ SELECT name, count(*)::integer AS count
   FROM (SELECT m.* FROM chosen CROSS JOIN LATERAL (${selection.candidates(name, maxCheckedRows)}) m (name)
          LIMIT ${maxCheckedRows}) seen
  GROUP BY name`;
+}
+
+/** The states that a group counts. */
+const statesOf = ({ state, status }: StateGroup): string[] => [state ?? status!].flat();
+
+/**
+ * Counts the deliveries of a subject in each state, with one statement that checks its newest ones. No index has both a
+ * subject and a state.
+ *
+ * @param selection has the other conditions
+ */
+export async function countSubjectStates(run: SqlRunner, selection: Selection, subject: string): Promise<StateCounts> {
+  const maxRows = maxCheckedRows * stateGroups.length;
+  const text = `
+SELECT CASE WHEN ${selection.allConditionsSql} THEN CASE d.status WHEN 'pending' THEN ${stateSql} ELSE d.status END END AS name,
+       count(*)::integer AS count
+  FROM (${walkSubjectSql(selection, subject, undefined, maxRows)}) d GROUP BY 1`;
+  const rows = await run<{ name: string | null; count: number }>(text, selection.values);
+  const capped = rows.reduce((sum, { count }) => sum + count, 0) === maxRows;
+  const countOf = (name: string): CappedCount => ({ count: rows.find((row) => row.name === name)?.count ?? 0, capped });
+  return Object.fromEntries(stateGroups.flatMap(statesOf).map((name) => [name, countOf(name)])) as StateCounts;
 }
 
 /** Counts the deliveries in each state, checking a limited number of rows for each. */

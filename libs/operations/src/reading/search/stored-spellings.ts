@@ -52,6 +52,8 @@ const namesOfDelivery = {
   destination: ({ destination }) => [destination],
   orderingKey: ({ orderingKey }) => [orderingKey],
   customer: ({ customer }) => [customer],
+  subject: ({ subject }) => [subject],
+  tenant: ({ customer }) => [customer],
 } satisfies Partial<Record<keyof DeliveryConditions, (delivery: DeliverySummary) => unknown[]>>;
 type NamedCondition = keyof typeof namesOfDelivery;
 

@@ -14,9 +14,9 @@ import { type ChannelMessage, Descriptions, firstDeliveryId } from '../describe/
 import { isUuid, optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { readSearchText } from '../search/search-text';
 import type { DeliverySummary } from '../../core/views';
-import type { Story, StoryEntry } from './story';
+import type { StatusCounts, Story, StoryEntry } from './story';
 import { type StoryNodes, StoryPlaces } from './story-places';
-import { type EventRow, eventsSql, type StatusCountsRow, statusCountsSql } from './story.sql';
+import { type EventRow, eventsSql, type StatusCountsRow, statusCountsSql, subjectCountsSql } from './story.sql';
 import { numberAsText } from '../../core/read';
 
 /** The maximum number of deliveries that a story (timeline) lists for one event. */
@@ -24,7 +24,7 @@ const maxDeliveriesPerEvent = 100;
 /** How many deliveries the events on a page of a story (timeline) share. Each event still gets at least ten. */
 const maxDeliveriesPerPage = 1_000;
 
-/** The timeout for counting by status the deliveries of the large events in a story (timeline). */
+/** The timeout for counting by status the deliveries of a story's (timeline's) subject, or of its large events. */
 const countTimeoutMs = 1_000;
 
 /** An entry of a story (timeline), before the states of its deliveries are read. */
@@ -54,9 +54,11 @@ export class Stories {
     for (const spelling of new Set([text, text.trim(), cleanPasted(text), parseUuid(text) ?? text])) {
       const places = await this.places.findPage(spelling, after);
       if (!places) continue;
+      const counts = places.matched === 'subject' ? await this.countOfSubject(storedName(spelling)) : undefined;
       return {
         text: storedName(spelling),
         ...(places.matched && { matched: places.matched }),
+        ...(counts && { counts }),
         entries: await this.readEntries(places),
         next: places.next,
         isCut: places.isCut,
@@ -113,22 +115,27 @@ export class Stories {
     );
   }
 
-  /**
-   * Counts by status the deliveries that followed from each event. Returns no counts if that takes too long, because
-   * the story is useful without them.
-   */
+  /** Counts by status the deliveries that the condition `subject` selects. Returns undefined if there are none. */
+  private async countOfSubject(name: string): Promise<StatusCounts | undefined> {
+    const rows = await this.readCounts<StatusCounts>(subjectCountsSql(this.queue.schema), name);
+    return rows.find((counts) => Object.values(counts).some((count) => count > 0));
+  }
+
+  /** Counts by status the deliveries that followed from each event. */
   private async countByStatus(eventIds: readonly string[]): Promise<Map<string, StoryEntry['counts']>> {
     if (eventIds.length === 0) {
       return new Map();
     }
+    const rows = await this.readCounts<StatusCountsRow>(statusCountsSql(this.queue.schema), eventIds);
+    return new Map(rows.map(({ id, ...counts }) => [id, counts]));
+  }
+
+  /** Runs a count. Returns no rows if it takes too long, because the story is useful without them. */
+  private async readCounts<Row extends object>(text: string, value: unknown): Promise<Row[]> {
     try {
-      const text = statusCountsSql(this.queue.schema);
-      const rows = await this.database.rows<StatusCountsRow>(text, [eventIds], countTimeoutMs);
-      return new Map(rows.map(({ id, ...counts }) => [id, counts]));
+      return await this.database.rows<Row>(text, [value], countTimeoutMs);
     } catch (error) {
-      if (error instanceof RequestTimeoutError) {
-        return new Map();
-      }
+      if (error instanceof RequestTimeoutError) return [];
       throw error;
     }
   }

@@ -87,10 +87,10 @@ function causeLabel(cause: MessageDelivery): string | null {
 }
 
 /**
- * The statuses that the deliveries of a large event have, each with words such as `1,900 pending`. Empty if they
- * weren't counted.
+ * The statuses that the deliveries of a subject or a large event have, each with words such as `1,900 pending`. Empty
+ * if they weren't counted.
  */
-export function statusCountLabels({ counts }: StoryEntry): { status: DeliveryStatus; words: string }[] {
+export function statusCountLabels({ counts }: Story | StoryEntry): { status: DeliveryStatus; words: string }[] {
   if (counts === undefined) {
     return [];
   }
@@ -98,6 +98,9 @@ export function statusCountLabels({ counts }: StoryEntry): { status: DeliverySta
     .filter((status) => counts[status] > 0)
     .map((status) => ({ status, words: `${counts[status].toLocaleString('en-GB')} ${status}` }));
 }
+
+/** The label of a story's (timeline's) counts by status. */
+export const progressLabel = 'All deliveries with this subject';
 
 /** The label of a timeline entry's counts by status. */
 export const countsLabel = 'All deliveries that followed from this event';

@@ -1,19 +1,19 @@
 import {
-  type DeliveryStatus,
   deliveryStatuses,
   handlersChannel,
+  isOfWholeEventSql,
   NamedSql,
   queuedEmailLabelSql,
   queuedEmailType,
   wholeEvent,
 } from '../../../../queue/src';
 import { eventTreeSql } from '../../core/sql/event-tree.sql';
-import { maxCauseDepth } from '../../core/sql/subject.sql';
-import type { StoryEntry } from './story';
+import { maxCauseDepth, subjectDeliveryIdsSql } from '../../core/sql/subject.sql';
+import type { StatusCounts, StoryEntry } from './story';
 
 /*
  * A node is an event with one of its deliveries, or with `wholeEvent`. Each statement follows indexes, so its cost
- * doesn't depend on the size of the tables. All but `statusCountsSql` have limits, so their cost doesn't depend on the
+ * doesn't depend on the size of the tables. All but the counts have limits, so their cost doesn't depend on the
  * size of the story either.
  */
 
@@ -24,7 +24,8 @@ import type { StoryEntry } from './story';
 export const nodesByNameSql = (limit: number): NamedSql<'name' | 'digest' | 'before'> =>
   new NamedSql(['name', 'digest', 'before'], (schema) => {
     const newest = (where: string): string => `(
-  SELECT s.event_id, s.delivery_id, s.kind FROM ${schema}.delivery_subjects s
+  SELECT s.event_id, CASE WHEN ${isOfWholeEventSql('s')} THEN '${wholeEvent}' ELSE s.delivery_id END AS delivery_id, s.kind
+    FROM ${schema}.delivery_subjects s
    WHERE ${where} AND s.event_id < $before::uuid ORDER BY s.event_id DESC LIMIT ${limit})`;
     return `${newest('s.name = $name')}
           UNION ALL ${newest(`s.name = $digest AND s.kind = 'ordering_key'`)}
@@ -114,12 +115,20 @@ SELECT e.id, nullif(e.type, 'delivery_enqueued') AS type, e.occurred_at AS at,
   FROM ${schema}.events e WHERE e.id = ANY ($1::uuid[])`;
 
 /** The numbers of deliveries that followed from one event, by status. */
-export type StatusCountsRow = { readonly id: string } & Readonly<Record<DeliveryStatus, number>>;
+export type StatusCountsRow = { readonly id: string } & StatusCounts;
+
+/** Counts by status the deliveries whose ids a query selects. */
+const countByStatusSql = (schema: string, ids: string): string => `
+  SELECT ${deliveryStatuses
+    .map((status) => `count(*) FILTER (WHERE d.status = '${status}')::integer AS ${status}`)
+    .join(', ')}
+    FROM ${schema}.deliveries d WHERE d.id = ANY (ARRAY (${ids}))`;
+
+/** Counts by status the deliveries that the condition `subject` selects. $1 the stored name */
+export const subjectCountsSql = (schema: string): string =>
+  countByStatusSql(schema, subjectDeliveryIdsSql(schema, '$1::text'));
 
 /** Counts by status the deliveries that followed from each event, as the condition `eventId` selects them. $1 events */
 export const statusCountsSql = (schema: string): string => `
 SELECT given.id, counts.* FROM unnest($1::uuid[]) AS given (id) CROSS JOIN LATERAL (
-  SELECT ${deliveryStatuses
-    .map((status) => `count(*) FILTER (WHERE d.status = '${status}')::integer AS ${status}`)
-    .join(', ')}
-    FROM ${schema}.deliveries d WHERE d.id = ANY (ARRAY (${eventTreeSql(schema, 'given.id')}))) counts`;
+  ${countByStatusSql(schema, eventTreeSql(schema, 'given.id'))}) counts`;

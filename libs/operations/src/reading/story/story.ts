@@ -11,6 +11,11 @@ export interface Story {
    * is the first. Missing if nothing was found.
    */
   readonly matched?: 'subject' | 'id' | 'account' | 'message_id' | 'key' | 'ordering_key';
+  /**
+   * The progress of a subject: the deliveries that the condition `subject` selects, by status. Left out if there are
+   * none, and if counting takes too long.
+   */
+  readonly counts?: StatusCounts;
   /** Oldest first. Empty if nothing was found. */
   readonly entries: readonly StoryEntry[];
   /** Pass it as `after` to get older entries; null on the last page. */
@@ -18,6 +23,9 @@ export interface Story {
   /** Whether entries or deliveries are missing from this page, because there are too many. */
   readonly isCut: boolean;
 }
+
+/** The numbers of deliveries with each status. */
+export type StatusCounts = Readonly<Record<DeliveryStatus, number>>;
 
 /** An event or a message, with its deliveries. */
 export interface StoryEntry {
@@ -30,7 +38,7 @@ export interface StoryEntry {
   readonly title: string | null;
   /** The group of a queued email, or else the name of its template. Other entries have no label. */
   readonly label?: string;
-  /** The subject that was recorded with this entry, not one inherited from its cause. */
+  /** The first subject that was recorded with this entry, not one inherited from its cause. */
   readonly subject: string | null;
   /** The sender's id of a received message, or the idempotency key of a published one. */
   readonly key: string | null;
@@ -45,7 +53,7 @@ export interface StoryEntry {
    * The deliveries that the condition `eventId` selects for this event, by status. Only set if deliveries are omitted,
    * and left out if counting takes too long.
    */
-  readonly counts?: Readonly<Record<DeliveryStatus, number>>;
+  readonly counts?: StatusCounts;
   /** Number of deliveries that clean-up or a purge has deleted without keeping their outcome. */
   readonly deleted: number;
   /** The deliveries that the event didn't get, because their dedupe keys were taken. Only set if there are any. */

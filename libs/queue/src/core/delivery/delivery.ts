@@ -61,11 +61,14 @@ export interface DeliveryEvent<Type extends string = string, Payload = unknown> 
   /** Who did it: 1 to 200 characters. */
   readonly actor?: string;
   /**
-   * What it is about, such as the id of an order. Operators search for it, and see it beside each of the event's
-   * deliveries. It has no effect on sending.
+   * What it is about, such as the id of an order, or a list of up to five such subjects. Operators search and filter by
+   * each, and see the first beside the event's deliveries. It has no effect on sending.
    */
-  readonly subject?: string | number | bigint | null | undefined;
+  readonly subject?: Subject | readonly Subject[];
 }
+
+/** What an event or a delivery is about. A number counts as its text. Null and empty text stand for none. */
+export type Subject = string | number | bigint | null | undefined;
 
 /** A delivery to be recorded. It is stored as a copy, so later changes to its source data don't affect it. */
 export interface DeliveryDraft<Payload = unknown, Recipient = unknown> {
@@ -84,7 +87,7 @@ export interface DeliveryDraft<Payload = unknown, Recipient = unknown> {
   /** The recipient, by which a purge finds the delivery: at most 2 KiB of JSON. */
   readonly recipient?: Recipient;
   /** What this delivery is about, for operators. Default: the subject of its event. */
-  readonly subject?: DeliveryEvent['subject'];
+  readonly subject?: Subject;
   /**
    * Deliveries of this channel with the same key are sent one at a time, in the order in which their transactions
    * commit. A delivery that has failed or is waiting for a retry blocks those behind it. 1 to 255 characters.

@@ -5,7 +5,7 @@ import { queuedEmailHandler, queuedEmailType } from '../../core/built-in-channel
 import { byId } from '../../core/delivery/row';
 import { maxPayloadBytes } from '../record/check-draft';
 import { maxDepth } from '../record/strict-json';
-import { wholeEvent } from '../story/story.sql';
+import { isOfWholeEventSql, wholeEvent } from '../story/story.sql';
 
 /**
  * Sets up a transaction that stores outcomes with their reactions. The timeout keeps a frozen process from holding the
@@ -77,21 +77,23 @@ WITH cause AS MATERIALIZED (
 SELECT set_config('enable_sort', 'off', true)`;
 
 /**
- * Stores the delivery as the cause of each new event, and copies its subject. It runs after {@link
- * recordReactionsSql},
- * because `record_story` must see the events.
+ * Stores the delivery as the cause of each new event, and copies the subjects of its event. It runs after
+ * {@link
+ * recordReactionsSql}, because `record_story` must see the events. A queued email passes on only its address,
+ * because its first `about` is a name of the delivery, and the further ones must act alike.
  */
 export function linkCausesSql(schema: string): string {
   // With wrong statistics, the planner may walk through the index of names. Only the primary key has this order, and
   // the previous statement has turned sorting off for this one.
-  const subject = `(
-    SELECT json_build_array(json_build_object(
+  const subjects = `(
+    SELECT json_agg(json_build_object(
       'event_id', n.event_id, 'delivery_id', s.delivery_id, 'kind', s.kind, 'name', s.name))::text
-      FROM ${schema}.delivery_subjects s
-     WHERE s.event_id = d.event_id AND s.delivery_id <= '${wholeEvent}' AND s.kind = 'subject'
-     ORDER BY s.delivery_id LIMIT 1)`;
+      FROM (SELECT * FROM ${schema}.delivery_subjects s
+             WHERE s.event_id = d.event_id AND ${isOfWholeEventSql('s')} AND s.kind = 'subject'
+             ORDER BY s.delivery_id OFFSET 0) s
+     WHERE s.delivery_id = '${wholeEvent}' OR d.destination <> '${eventDestination(queuedEmailHandler, queuedEmailType)}')`;
   return `
-SELECT ${schema}.record_story('', ${subject},
+SELECT ${schema}.record_story('', ${subjects},
                               ARRAY[n.event_id]::text, d.event_id::text, d.id::text),
        set_config('enable_sort', 'on', true)
   FROM ${endedDeliveriesSql(schema)}`;

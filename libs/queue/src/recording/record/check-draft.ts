@@ -4,6 +4,7 @@ import type { DeliveryDraft, DeliveryEvent } from '../../core/delivery/delivery'
 import { storableText, strictJson } from './strict-json';
 import { withGetters } from './instances/with-getters';
 import { hasLatestOnlyKey } from '../../core/delivery/handler-rows';
+import { maxSubjects } from '../story/names';
 
 /**
  * Serializes a value for a jsonb column; see {@link strictJson}.
@@ -42,7 +43,8 @@ export interface CheckedEvent {
   /** The payload as JSON, or null if the event has none. The table then stores `{}`, and notes the difference. */
   readonly payload: string | null;
   readonly actor: string | null;
-  readonly subject?: string | undefined;
+  /** A list has no repeats. */
+  readonly subject?: string | readonly string[] | undefined;
 }
 
 /** A checked draft, ready to be inserted. JSON values are already serialized. */
@@ -79,7 +81,7 @@ export function checkEvent(event: DeliveryEvent): CheckedEvent {
     type: requiredText(fields['type'], 'event.type', 200, subject),
     payload: payload === undefined ? null : jsonText(payload, 'event.payload', maxPayloadBytes, subject),
     actor: optionalText(fields['actor'], 'event.actor', 200, subject),
-    subject: optionalSubject(fields['subject'], 'event.subject', subject),
+    subject: optionalSubjects(fields['subject'], 'event.subject', subject),
   };
 }
 
@@ -197,12 +199,24 @@ function requiredText(value: unknown, path: string, limit: number, subject: stri
  * Validates the `subject` of an event or draft, and converts a number to text. Only operators use the subject, so
  * neither its length nor an empty text fails the caller's transaction.
  */
-export function optionalSubject(value: unknown, path: string, subject: string): string | undefined {
+function optionalSubject(value: unknown, path: string, subject: string): string | undefined {
   if (value === undefined || value === null || value === '') return undefined;
   if (typeof value === 'string') return requiredText(value, path, Infinity, subject);
   if (typeof value === 'bigint' || Number.isFinite(value)) return (value as number | bigint).toString();
   const found = typeof value === 'number' ? value : typeof value;
   throw new InvalidDraftError(path, `must be text or a number; got ${found}`, subject);
+}
+
+/**
+ * Validates one subject or a list of them. A list loses its repeated and empty entries.
+ *
+ * @param title what an error message begins with
+ */
+export function optionalSubjects(value: unknown, path: string, title: string): string | string[] | undefined {
+  if (!Array.isArray(value)) return optionalSubject(value, path, title);
+  const subjects = new Set(value.flatMap((each, index) => optionalSubject(each, `${path}[${index}]`, title) ?? []));
+  if (subjects.size <= maxSubjects) return [...subjects];
+  throw new InvalidDraftError(path, `must have at most ${maxSubjects} different subjects; got ${subjects.size}`, title);
 }
 
 /** Validates the delivery id that a draft may set, which must be a UUID of version 7 in lower case. */

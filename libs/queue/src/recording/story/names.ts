@@ -13,6 +13,9 @@ export type NameKind = (typeof nameKinds)[number];
 /** The names by which operators can find one delivery, by their kinds. */
 export type Names = { readonly [Kind in NameKind]?: string | undefined };
 
+/** The maximum number of subjects of an event. */
+export const maxSubjects = 5;
+
 /** The longest searchable name that is stored in full, in characters. The subject of a webhook has the same limit. */
 export const maxNameLength = 255;
 

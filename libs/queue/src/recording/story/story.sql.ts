@@ -3,10 +3,20 @@ import { answerStatement, type GuardedStatement } from '../../database/connectio
 import { numberParameters, orderValues, placeholders } from '../../database/connections/named-sql';
 import { toArrayLiteral } from '../../core/delivery/row';
 import type { Cause } from './cause';
-import { type NameKind, nameKinds, type Names, storedName } from './names';
+import { maxSubjects, type NameKind, nameKinds, type Names, storedName } from './names';
 
 /** The `delivery_id` in `delivery_subjects` for a name that applies to all deliveries of the event. */
 export const wholeEvent = NIL;
+
+/**
+ * Returns the `delivery_id` of an event's subject: {@link wholeEvent} for the first, and the following UUIDs for the
+ * others. The primary key allows one name of each kind, and version 2.0.0 expects at most one row with `wholeEvent`.
+ * The function `drop_unused_subjects` knows these ids too.
+ */
+const subjectSlot = (index: number): string => `${NIL.slice(0, -1)}${index}`;
+
+/** SQL condition: the row `alias` of `delivery_subjects` applies to all deliveries of its event. */
+export const isOfWholeEventSql = (alias: string): string => `${alias}.delivery_id < '${subjectSlot(maxSubjects)}'`;
 
 /** The value of an SQL parameter of type text, which may be null. */
 type TextParameter = string | null;
@@ -36,10 +46,10 @@ export interface StoryCall {
   readonly values: readonly TextParameter[];
 }
 
-/** A new event, with the subject by which operators can search for it. */
+/** A new event, with the subjects by which operators can search for it. */
 interface NamedEvent {
   readonly id: string;
-  readonly subject?: string | undefined;
+  readonly subject?: string | readonly string[] | undefined;
 }
 
 /** A new delivery, with the names by which operators can search for it. */
@@ -88,18 +98,24 @@ export function generalStoryCall(
 
 /**
  * Lists the rows of `delivery_subjects` for new events and deliveries. It leaves out a name by which the delivery is
- * found anyway, such as an ordering key that is also the subject.
+ * found anyway, such as an ordering key that is also the first subject.
  */
 function nameRows(events: readonly NamedEvent[], deliveries: readonly NamedDelivery[]): NameRow[] {
-  const subjects = new Map<string, string>();
+  const firstSubjects = new Map<string, string | undefined>();
   const rows: NameRow[] = [];
   for (const { id, subject } of events) {
-    if (subject === undefined) continue;
-    subjects.set(id, subject);
-    rows.push({ event_id: id, delivery_id: wholeEvent, kind: 'subject', name: storedName(subject) });
+    if (typeof subject === 'string') {
+      firstSubjects.set(id, subject);
+      rows.push({ event_id: id, delivery_id: wholeEvent, kind: 'subject', name: storedName(subject) });
+    } else if (subject !== undefined) {
+      firstSubjects.set(id, subject[0]);
+      for (const [index, name] of subject.entries()) {
+        rows.push({ event_id: id, delivery_id: subjectSlot(index), kind: 'subject', name: storedName(name) });
+      }
+    }
   }
   for (const { id, eventId, names } of deliveries) {
-    const known = [subjects.get(eventId)];
+    const known = [firstSubjects.get(eventId)];
     for (const kind of nameKinds) {
       const name = names[kind];
       if (!name || known.includes(name)) continue;
