@@ -2,6 +2,7 @@ import { ConfigModule, ConfigService } from '@nestjs/config';
 import {
   type ChannelPauses,
   DeliveriesModule,
+  deliveryEvent,
   type DeliveryOperations,
   type Operation,
   retry,
@@ -45,6 +46,21 @@ export async function retryRejected(operations: DeliveryOperations): Promise<[nu
   const { count, asOf } = await operations.preview('retry', conditions);
   const operation = await operations.begin('retry', conditions, { actor: 'ada', asOf, over: '10m' });
   return [count, operation];
+}
+
+interface Transfer {
+  readonly personId: number;
+  readonly paymentId: number;
+}
+
+export const transferAsked = deliveryEvent<Transfer>('transfer_asked', {
+  subject: ({ personId, paymentId }) => [`person:${personId}`, `payment:${paymentId}`],
+});
+
+export async function cancelPayment(operations: DeliveryOperations, actor: string): Promise<number> {
+  const { count } = await operations.count({ subject: 'payment:3', status: 'pending' });
+  await operations.begin('cancel', { subject: 'payment:3', status: 'pending' }, { actor });
+  return count;
 }
 
 export class PausingChannel {

@@ -141,10 +141,34 @@ it.each(['story', 'search'])(
       'Email: account 42 succeeded',
       'Published parcel.packed by warehouse',
       'Webhook: acme: ERP succeeded',
+      'Deliveries of the events with this subject: 1 pending, 3 succeeded. List them with --subject and --status.',
     ]);
     expect(code).toBe(0);
   },
 );
+
+it('links the progress of a subject to its list, which has the bulk actions', async () => {
+  const story = await search('ord_123');
+  expect(story.text).toMatch(/Deliveries of the events with this subject ?: 1 pending ?, 3 succeeded/);
+
+  const list = await story.follow(/^1 pending$/);
+
+  expect(Object.fromEntries(new URL(list.url).searchParams)).toEqual({ status: 'pending', subject: 'ord_123' });
+  expect(list.rows('Deliveries')).toEqual([expect.stringContaining('loyalty')]);
+  expect((await list.follow(/^Cancel all/)).text).toMatch(/1 delivery[^]*Subject ord_123/);
+});
+
+it('filters by subject in the admin API and the command', async () => {
+  const url = `${shop.url}api/deliveries?subject=ord_123&status=pending`;
+  const answer = await fetch(url, { headers: { cookie: 'operator=anna' } });
+  const { stdout } = await runBin(['list', '--subject', 'ord_123', '--status', 'pending', '--json'], {
+    DATABASE_URL: database.url,
+  });
+
+  const expected = { deliveries: [{ handler: 'loyalty', subject: 'ord_123' }] };
+  expect(await answer.json()).toMatchObject(expected);
+  expect(JSON.parse(stdout)).toMatchObject(expected);
+});
 
 it('says in lists what each delivery is about, but gives no webhook the subject of its cause', async () => {
   const ids = (await shop.operations.story('ord_123')).entries.flatMap(({ deliveries }) =>

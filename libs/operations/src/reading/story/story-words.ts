@@ -100,7 +100,7 @@ export function statusCountLabels({ counts }: Story | StoryEntry): { status: Del
 }
 
 /** The label of a story's (timeline's) counts by status. */
-export const progressLabel = 'All deliveries with this subject';
+export const progressLabel = 'Deliveries of the events with this subject';
 
 /** The label of a timeline entry's counts by status. */
 export const countsLabel = 'All deliveries that followed from this event';
