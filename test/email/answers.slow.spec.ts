@@ -177,6 +177,7 @@ describe.each(Object.entries(ways))('%s', (_, way) => {
 });
 
 it.each(timedOutWays)('%s retries after a timeout, and is degraded meanwhile', async (_, way) => {
+  shortenReplyTimeout(1_800);
   const { meet } = await start(way, 300);
   expect(await meet(timeout)).toEqual(expectationOf(timeout));
 });

@@ -1,6 +1,6 @@
 import { Logger } from '@nestjs/common';
 import { ChannelPauses, DeliveriesHealthIndicator, InvalidRequestError } from 'nest-deliveries';
-import { EmailHealthIndicator, EmailModule, EmailSender, InvalidEmailError } from 'nest-deliveries/email';
+import { EmailHealthIndicator, EmailModule, InvalidEmailError } from 'nest-deliveries/email';
 import { WakeUps } from '../../libs/queue/src';
 import { captureLog } from '../support/captured-log';
 import { useApp } from '../support/fixture';

@@ -205,7 +205,7 @@ describe('errors without a reply', () => {
           const relay = await raw({ [step]: behaviour });
           const { outcome } = await clientOf(relay.port, { login: true }).send(message);
           // nodemailer connects again if the relay has closed the connection before its greeting.
-          if (step !== 'greeting') expect(relay.opened).toBe(1);
+          expect(relay.opened).toBe(step === 'greeting' && behaviour === 'close' ? 6 : 1);
           return [step, outcome, relay.messages.length];
         }),
       );

@@ -10,7 +10,6 @@ import {
 } from 'nest-deliveries/email';
 import type { DeliveriesApp, TestOptions } from '../support/deliveries-app';
 import { record, useApp } from '../support/fixture';
-import { until } from '../support/until';
 import { readers, statuses } from './support/harness';
 
 const fixture = useApp();
@@ -92,5 +91,5 @@ it('cancels emails again once the transports have been forgotten', async () => {
   await (await startWorker()).close();
   await fixture.database.query('DELETE FROM deliveries.email_transports');
   await causeEmails(await startApi(), 1);
-  await until('all are cancelled', async () => statuses(await fixture.deliveries())['cancelled'] === 3);
+  expect(statuses(await fixture.ended())).toEqual({ cancelled: 3 });
 });

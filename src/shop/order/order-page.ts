@@ -59,12 +59,14 @@ function describeEffect({ delivery, done, result, obstacle }: Effect): { status:
   const details = html`<a href="/admin/deliveries/messages/${id}">See it in the dashboard</a>`;
   if (status === 'succeeded') return { status: badge('good', done), text: result };
   if (status === 'cancelled') return { status: badge('plain', 'Cancelled'), text: details };
-  if (status === 'failed')
+  if (status === 'failed') {
     return { status: badge('bad', 'Failed'), text: html`It has failed with ${lastError}. ${details}` };
+  }
   if (obstacle) return { status: badge('warn', 'Waiting'), text: obstacle };
   if (inFlight) return { status: badge('info', 'Running'), text: 'An attempt is under way.' };
-  if (lastError === null)
+  if (lastError === null) {
     return { status: badge('info', 'Waiting'), text: html`Its first attempt is still to come. ${details}` };
+  }
   const next = nextAttemptAt && ` The next one is at ${nextAttemptAt.toLocaleTimeString('en-GB')}.`;
   return {
     status: badge('warn', 'Waiting'),

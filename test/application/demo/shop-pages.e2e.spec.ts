@@ -257,6 +257,9 @@ describeInBrowser('a visitor of the shop', () => {
       await placeOrders('a lamp', 'acme', 5);
       await signUp('hurried');
       await page.locator('#emails').getByText('Verify your address').waitFor({ timeout: 20_000 });
+      expect(
+        await count(`deliveries.deliveries WHERE channel = 'order_email' AND status = 'pending'`),
+      ).toBeGreaterThanOrEqual(5);
     } finally {
       stall.open();
     }
@@ -356,6 +359,9 @@ describeInBrowser('a visitor of the shop', () => {
   it("sees on an order's page why its invoice is missing, and why its webhook waits", async () => {
     await page.goto(`/shop/orders/${await placeOrders('a gift card', 'hooli')}`);
     await see(/Invoice Failed.*TypeError.*Webhook to hooli Waiting The store is down, and answers 503/);
+    expect(await page.getByRole('link', { name: 'See it in the dashboard' }).getAttribute('href')).toMatch(
+      /\/messages\//,
+    );
     await inspect('broken-order');
   });
 
