@@ -623,6 +623,40 @@ CREATE TABLE email_transports (
   CONSTRAINT email_transports_pkey PRIMARY KEY (application)
 );
 
+-- The schedules of recorder.schedule. Only its owner needs rights
+CREATE TABLE event_schedules (
+  type text COLLATE "C" NOT NULL,
+  key text COLLATE "C" NOT NULL,
+  expression text,
+  time_zone text,
+  every_ms bigint,
+  -- A JSON object. It is text, so that its size is known without reading it
+  payload text NOT NULL,
+  recipient jsonb,
+  next_at timestamp with time zone NOT NULL,
+  -- When a process takes the row next: for its next tick, an extra tick or a retry
+  due_at timestamp with time zone NOT NULL,
+  last_at timestamp with time zone,
+  -- A tick that was missed by more than maxAge, until the next one is recorded
+  skipped_at timestamp with time zone,
+  -- When the operator extra_by asked for an extra tick, until it is recorded
+  extra_at timestamp with time zone,
+  extra_by text,
+  failing_since timestamp with time zone,
+  error text,
+  -- How far the testing kit has moved the times of this row into the past
+  clock_ahead interval DEFAULT '00:00:00'::interval NOT NULL,
+  CONSTRAINT event_schedules_pkey PRIMARY KEY (type, key),
+  CONSTRAINT event_schedules_check CHECK ((expression IS NULL) = (time_zone IS NULL) AND (expression IS NULL) <> (every_ms IS NULL)),
+  CONSTRAINT event_schedules_every_ms_check CHECK (every_ms > 0)
+) WITH (autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=1000);
+-- For workers: the schedules of an event type that are due first
+CREATE INDEX event_schedules_due_idx ON event_schedules USING btree (type, due_at);
+-- For operators: the schedules whose events cannot be recorded
+CREATE INDEX event_schedules_failing_idx ON event_schedules USING btree (type, failing_since) WHERE failing_since IS NOT NULL;
+-- For purges
+CREATE INDEX event_schedules_recipient_idx ON event_schedules USING gin (recipient jsonb_path_ops) WHERE recipient IS NOT NULL;
+
 -- Recorded events, which cause deliveries, and the audit trail of operators
 CREATE TABLE events (
   id uuid NOT NULL,

@@ -71,6 +71,7 @@ import { orderedDedupeKeysStep } from './0077-ordered-dedupe-keys';
 import { oldProcessRowsStep } from './0078-old-process-rows';
 import { environmentStep } from './0079-environment';
 import { emailTransportsStep } from './0080-email-transports';
+import { eventSchedulesStep } from './0081-event-schedules';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
 import {
   workerFunctionsStep24,
@@ -163,6 +164,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   oldProcessRowsStep,
   environmentStep,
   emailTransportsStep,
+  eventSchedulesStep,
 ];
 
 /** The schema version that this release requires. */

@@ -137,6 +137,7 @@ export type {
 } from '../../operations/src';
 
 // Schedules
+export type { ScheduledEvent, ScheduleOptions } from '../../queue/src';
 export type { ExtraRun, ScheduleView } from '../../operations/src';
 
 // Replays and subscriptions

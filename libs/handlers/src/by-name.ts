@@ -6,10 +6,11 @@ import {
   type LocalHandler,
   otherHandlers,
   type OverridesByName,
+  parseSchedule,
+  parseZone,
 } from '../../queue/src';
 import type { Handler } from './find-handlers';
 import { deliveryHandlerKind, declaredHandlers, handlerKinds } from './handler.decorator';
-import { parseSchedule, parseZone } from './scheduled';
 
 /** Identifies a handler. Handlers of different kinds may have the same name. */
 type HandlerName = Pick<LocalHandler, 'channel' | 'name'>;

@@ -76,6 +76,7 @@ const toLocalHandler = (channel: string, handler: Handler, { options }: Queue): 
     type: handler.schedule ? null : (source.type ?? null),
     reactsTo: source.reactsTo,
     isBuiltInEvent: source.isBuiltInEvent,
+    createEvent: source.createEvent,
     draftOf: (payload, occurredAt) => draftForEvent(handler, source, { type: source.type!, payload }, occurredAt),
     notBeforeOf: (payload) => callOption.notBefore(handler, () => payload),
   })),

@@ -3,6 +3,7 @@ import { OptionPath, formatForError } from '../../options/src';
 import {
   adviceForJobOption,
   type DeclaredLane,
+  type DeliveryEvent,
   eventDestination,
   inboxDestination,
   type Isolation,
@@ -42,6 +43,8 @@ export interface Source {
   readonly reactsTo?: string;
   /** Set if the source is an event of the package, and not the application's own event of that type. */
   readonly isBuiltInEvent?: true;
+  /** The function that `deliveryEvent` has returned, if the source is such an event. */
+  readonly createEvent?: ((payload: unknown) => DeliveryEvent) | undefined;
 }
 
 /** A decorated method with its validated options. All of its sources have either a `type` or `messages`. */
@@ -340,7 +343,8 @@ function parseSources(argument: unknown, name: string, subject: string): Source[
     }
     const { type, sender } = Object(event) as { type?: unknown; sender?: unknown };
     if (typeof event === 'function' && typeof type === 'string') {
-      const source = { type, messages: undefined, destination: eventDestination(name, type) };
+      const createEvent = event as Source['createEvent'];
+      const source = { type, messages: undefined, destination: eventDestination(name, type), createEvent };
       return builtInEventKey in event ? { ...source, isBuiltInEvent: true } : source;
     }
     if (typeof sender === 'string') {

@@ -161,6 +161,7 @@ export {
 export { type ResolvedOptions, resolveQueueOptions } from './core/options/resolved-options';
 
 // Cron expressions and time zones
+export { cronExample, parseSchedule, parseZone, type Refuse, zoneExample } from './core/calendar/parse';
 export { Schedule } from './core/calendar/schedule';
 export { TimeZone } from './core/calendar/time-zone';
 
@@ -347,6 +348,8 @@ export {
   runsSchedule,
   tickType,
 } from './upkeep/schedule/schedule.sql';
+export { readEventScheduleId } from './recording/schedule/read-schedule';
+export type { ScheduledEvent, ScheduleOptions } from './recording/schedule/schedule-options';
 export { Ticker } from './upkeep/schedule/ticker';
 
 // A running attempt

@@ -25,6 +25,8 @@ import { DeliveryRecorder } from './recording/record/delivery-recorder';
 import { Enqueuer } from './recording/record/enqueuer';
 import { EventWriter } from './recording/record/event-writer';
 import { QueryInserter } from './recording/record/query-inserter';
+import { EventScheduler } from './recording/schedule/event-scheduler';
+import { EventTicker } from './upkeep/schedule/event-ticker';
 import { Ticker } from './upkeep/schedule/ticker';
 import { QueueSeam } from './seam/queue-seam';
 import { TransactionalSends } from './workers/send/transactional-sends';
@@ -58,6 +60,8 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     Retentions,
     Preparer,
     Ticker,
+    EventTicker,
+    EventScheduler,
     Reactions,
     BuiltInEvents,
     UnwantedEvents,

@@ -130,7 +130,9 @@ async function readDeliveries(
  */
 async function msUntilTicksResume({ database, schema }: QueueSeam): Promise<number> {
   const text = `SELECT ceil(extract(epoch FROM min(until) - now()) * 1000)::float8 AS ms
-       FROM ${schema}.delivery_pauses WHERE until > now() AND EXISTS (SELECT FROM ${schema}.stored_schedules())`;
+       FROM ${schema}.delivery_pauses
+      WHERE until > now()
+        AND (EXISTS (SELECT FROM ${schema}.stored_schedules()) OR ${schema}.next_event_ticks() IS NOT NULL)`;
   const [next] = await database.poll<{ ms: number | null }>(text);
   return next!.ms ?? Infinity;
 }

@@ -94,9 +94,10 @@ export class TestClock {
     });
     // A schedule's expression names calendar times, which can't be moved. So the schedule stores how far its clock is
     // ahead.
-    if (table === 'delivery_schedules') {
-      moved.push(`clock_ahead = clock_ahead + $1::float8 * interval '1 ms'`, 'version = version + 1');
+    if (['delivery_schedules', 'event_schedules'].includes(table)) {
+      moved.push(`clock_ahead = clock_ahead + $1::float8 * interval '1 ms'`);
     }
+    if (table === 'delivery_schedules') moved.push('version = version + 1');
     return `UPDATE ${this.quotedSchema}."${table}" SET ${moved.join(', ')}`;
   }
 

@@ -31,6 +31,7 @@ export function useSchedules() {
     runs.length = 0;
     const tables = [
       'delivery_schedules',
+      'event_schedules',
       'delivery_processes',
       'delivery_handlers',
       'delivery_pauses',

@@ -32,18 +32,26 @@ const schedule = (name: string): string =>
     { channel: 'handlers', name, version: 1, expression: '* * * * *', timeZone: 'UTC', declaredAt: 0, nextAt: 0 },
   ]);
 
+const eventSchedule = (key: string): string =>
+  JSON.stringify({ type: 'report_due', key, everyMs: 60_000, payload: '{}', recipient: '{"id": 1}', nextAt: 0 });
+
 /** For each `SECURITY DEFINER` function that writes: arguments with which it changes the rows of `beforeAll`. */
 const writingCalls: Record<string, string> = {
   drop_ended_streaks: '10',
+  fail_event_schedules: `'report_due', '[{"key": "1", "error": "TypeError"}]'`,
+  give_up_streak: `'${deliveryId}', now()`,
   lock_or_free_keys: `'[{"id": "${randomUUID()}", "channel": "handlers", "dedupe_key": "ended"}]'`,
   mark_schedules: `'[{"channel": "handlers", "name": "nightly", "version": 1, "mark": "off"}]'`,
+  move_event_schedules: `'report_due', '[{"key": "1", "nextAt": 1000}]'`,
   next_incoming_ordinal: '',
   note_backlogs: '',
   note_purge: `'handlers', '{"id": 1}'`,
+  purge_event_schedules: `'handlers', '{"id": 1}'`,
   purge_repeats: `'handlers', '{"id": 1}'`,
   record_repeats: `'[{"id": "${randomUUID()}", "event_id": "${eventId}", "channel": "post", "first_delivery_id": "${deliveryId}"}]', true`,
   record_story: `'', '[{"event_id": "${eventId}", "delivery_id": "${deliveryId}", "kind": "subject", "name": "order:1"}]', NULL, NULL, NULL`,
   record_subject: `'', '${eventId}', '${deliveryId}', 'subject', 'order:1'`,
+  remove_event_schedule: `'report_due', '1'`,
   report_application: `'${processId}'`,
   report_email_sender: `'${processId}', 'shop@example.com'`,
   report_environment: 'true',
@@ -53,7 +61,9 @@ const writingCalls: Record<string, string> = {
   report_retentions: `'${processId}', '{"mail failed": "1000"}'`,
   report_shutdown_hooks: `'${processId}', true`,
   review_subscriptions: `'${processId}'`,
+  run_event_schedule: `'report_due', '1', 'operator'`,
   save_backfill: `'handlers', '{"crm (order_paid)"}', NULL`,
+  save_event_schedule: `'${eventSchedule('2')}'`,
   save_schedules: `'${schedule('hourly')}', 'shop'`,
   set_environment: `'development'`,
   take_seat: `'crm', 1, '${deliveryId}', gen_random_uuid(), '{}'`,
@@ -64,12 +74,17 @@ const writingCalls: Record<string, string> = {
 /** The functions that change deliveries that exist, or how they are sent, and those for dedupe keys. */
 const onlyForSenders = [
   'drop_ended_streaks',
+  'fail_event_schedules',
+  'give_up_streak',
   'lock_or_free_keys',
   'mark_schedules',
+  'move_event_schedules',
   'note_purge',
+  'purge_event_schedules',
   'purge_repeats',
   'record_repeats',
   'report_environment',
+  'run_event_schedule',
   'save_backfill',
   'save_schedules',
   'set_environment',
@@ -85,6 +100,7 @@ beforeAll(() =>
     SELECT deliveries.report_process('${report(processId)}');
     SELECT deliveries.report_event_retention('${processId}', 2000);
     SELECT deliveries.save_schedules('${schedule('nightly')}', 'shop');
+    SELECT deliveries.save_event_schedule('${eventSchedule('1')}');
     INSERT INTO deliveries.delivery_handlers (channel, destination, name, type, subscribed, application, settings, backfill)
     VALUES ('handlers', 'crm (order_paid)', 'crm', 'order_paid', true, 'shop', '{}', '{}');
     UPDATE deliveries.delivery_processes SET handlers = '[{"channel": "handlers", "name": "crm"}]';
@@ -141,7 +157,7 @@ const listFunctions = (): Promise<StoredFunction[]> =>
 
 /** Whether a function has a statement that may write, or calls a function that has one. */
 function mayWrite({ name, source }: StoredFunction, all: readonly StoredFunction[]): boolean {
-  const code = source.replaceAll(/--.*|'(INSERT|UPDATE|DELETE)'/g, '');
+  const code = source.replaceAll(/--.*|'(INSERT|UPDATE|DELETE)'|FOR UPDATE/g, '');
   if (/\b(INSERT|UPDATE|DELETE|MERGE|TRUNCATE|EXECUTE|CALL|nextval|setval)\b/i.test(code)) return true;
   const others = all.filter((other) => other.name !== name);
   return others.some((other) => code.includes(`.${other.name}(`) && mayWrite(other, others));

@@ -8,6 +8,7 @@ import { KnownHandlers, type StoredHandler } from '../registry/known-handlers';
 import { UnwantedEvents } from '../registry/unwanted-events';
 import { codeOf, isOutage } from '../../database/connections/connection-errors';
 import { OwnDatabase } from '../../database/connections/own-database';
+import type { NextEventTicks } from '../../core/calendar/recurrence';
 import type { DueWork } from '../../core/delivery/due-work';
 import { DeliveriesOptionsError } from '../../core/errors';
 import { thisApplication } from '../../core/process/application';
@@ -88,7 +89,7 @@ SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may
        ${schema}.report_event_retention($processId, $eventRetentionMs),
        ${schema}.report_retentions($processId, $retentions::text::jsonb),
        ${schema}.report_shutdown_hooks($processId, $hasShutdownHooks) AS has_hooks,
-       ${schema}.note_backlogs(),
+       ${schema}.note_backlogs(), ${schema}.next_event_ticks() AS event_ticks,
        set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true),
        set_config('enable_bitmapscan', 'off', true)
   FROM ${schema}.report_process($report::text::jsonb) AS may_send,
@@ -112,6 +113,8 @@ export class ProcessReports implements BeforeApplicationShutdown {
   readonly application = thisApplication();
   /** The id of this process in `delivery_processes`. */
   readonly id = randomUUID();
+  /** The event types that had schedules of `recorder.schedule` at the last report. Undefined before the first. */
+  scheduledTypes: readonly string[] | undefined;
   /** Whether a report of this process is stored. */
   private hasReported = false;
   /** Whether a drain of this process has passed the comparison with other processes. */
@@ -415,7 +418,12 @@ export class ProcessReports implements BeforeApplicationShutdown {
     const { schema, options } = this.queue;
     // A command may run without the options of the application.
     const eventRetentionMs = options.passive ? null : options.eventRetention;
-    const rows: { may_read: boolean; has_hooks: boolean | null; stored: StoredHandler[] }[] = await run(reportSql, {
+    const rows: {
+      may_read: boolean;
+      has_hooks: boolean | null;
+      stored: StoredHandler[];
+      event_ticks: NextEventTicks;
+    }[] = await run(reportSql, {
       report: JSON.stringify(contents),
       processId: this.id,
       eventRetentionMs,
@@ -434,6 +442,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
     const row = rows[0]!;
     this.hadShutdownHooks = row.has_hooks;
     this.handlers.updateStored(row.stored);
+    this.scheduledTypes = Object.keys(row.event_ticks ?? {});
     // After a failure, the report skips the comparison, in case that read was the cause.
     if (findsMismatches && row.may_read && !this.isFailing && !this.loop.isStopped && !options.passive) {
       this.warnOfMismatches(await findMismatches(run, schema));

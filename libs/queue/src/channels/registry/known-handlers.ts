@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { singleFlight } from '../../../../utils/src';
 import { WorkerDatabase } from '../../database/connections/worker-database';
-import type { Delivery, DeliveryDraft } from '../../core/delivery/delivery';
+import type { Delivery, DeliveryDraft, DeliveryEvent } from '../../core/delivery/delivery';
 import type { DueWork } from '../../core/delivery/due-work';
 import {
   handlerChannels,
@@ -23,6 +23,8 @@ export interface LocalSource {
   readonly reactsTo?: string | undefined;
   /** Set if the source is an event of the package, and not the application's own event of that type. */
   readonly isBuiltInEvent?: true | undefined;
+  /** Creates an event of this type with its declared subjects. Only a source from `deliveryEvent` has it. */
+  readonly createEvent?: ((payload: unknown) => DeliveryEvent) | undefined;
   /**
    * Builds the delivery's draft for an event. It calls the handler's functions, such as `orderingKey`, and passes on
    * their errors.

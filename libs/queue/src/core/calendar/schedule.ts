@@ -1,9 +1,17 @@
 import type * as Cron from 'cron';
-import { dayMs, hourMs, secondMs } from '../../../../utils/src';
+import { dayMs, hourMs, minuteMs, secondMs } from '../../../../utils/src';
+import type { Recurrence } from './recurrence';
 import { findFirstSecond, type TimeZone } from './time-zone';
 
 /** The length of the calendar's cycle in ms: dates and weekdays repeat after 400 years. */
 const calendarCycleMs = 146_097 * dayMs;
+
+/** How many of the coming days with ticks are compared to find the two that are closest. */
+const maxComparedDays = 100;
+
+/** Returns the values of a field as `CronTime.toJSON` writes it: `*`, or a list in ascending order. */
+const valuesOfField = (field: string, size: number): number[] =>
+  field === '*' ? Array.from({ length: size }, (_, value) => value) : field.split(',').map(Number);
 
 const floorToSecond = (time: number): number => Math.floor(time / secondMs) * secondMs;
 
@@ -14,7 +22,7 @@ const floorToSecond = (time: number): number => Math.floor(time / secondMs) * se
  * The package `cron` only matches wall times here. Around a change of the clocks, its own results depend on the time of
  * the call, and on its version.
  */
-export class Schedule {
+export class Schedule implements Recurrence {
   private readonly cron: Cron.CronTime;
   /**
    * Whether the expression matches in every hour of a day. Such an expression keeps its interval when the clocks
@@ -60,6 +68,37 @@ export class Schedule {
   latestTick(first: number, now: number): number {
     const isLast = (time: number): boolean => this.after(time) > now;
     return isLast(first) ? first : findFirstSecond(floorToSecond(first), floorToSecond(now), isLast);
+  }
+
+  /**
+   * Returns a distance between two ticks that is shorter than `minMs`, if there is one. It compares wall times, so a
+   * daily tick counts as 24 hours apart even when the clocks change.
+   */
+  findGapBelow(minMs: number, now: number): number | undefined {
+    const [seconds, minutes, hours] = this.cron.toJSON() as [string, string, string];
+    const fields = [
+      valuesOfField(seconds, 60).map((second) => second * secondMs),
+      valuesOfField(minutes, 60).map((minute) => minute * minuteMs),
+      valuesOfField(hours, 24).map((hour) => hour * hourMs),
+    ];
+    // The time from the first tick to the last: within a minute, then within an hour, and then within a day.
+    let spanMs = 0;
+    for (const times of fields) {
+      const gapMs = Math.min(...times.slice(1).map((time, index) => time - times[index]! - spanMs));
+      if (gapMs < minMs) return gapMs;
+      spanMs += times.at(-1)! - times[0]!;
+    }
+    if (dayMs - spanMs >= minMs) return undefined;
+
+    let firstOfDay = this.wallTimeAfter(now - (now % dayMs) - secondMs);
+    for (let days = 0; days < maxComparedDays; days++) {
+      const lastOfDay = firstOfDay + spanMs;
+      firstOfDay = this.wallTimeAfter(lastOfDay);
+      if (firstOfDay - lastOfDay < minMs) return firstOfDay - lastOfDay;
+      // `wallTimeAfter` computes 400 years earlier, and `cron` refuses dates ahead of the host's clock.
+      if (firstOfDay - now > calendarCycleMs / 4) break;
+    }
+    return undefined;
   }
 
   /** Returns what the zone's clocks show at `time`, read as UTC. */

@@ -3,10 +3,32 @@ import { dayMs, minuteMs, secondMs } from '../../../../utils/src';
 /** The step of the search for a change of the UTC offset, in ms. No zone changes its offset twice within this time. */
 const offsetSearchStepMs = 5 * dayMs;
 
+/** How many zones are cached. There are about 600, but each name can be written with any capitals. */
+const maxCachedZones = 1_000;
+const zonesByName = new Map<string, TimeZone>();
+
 /** Looks up the UTC offsets of a time zone in Node's own data. All times are in ms, and are whole seconds. */
 export class TimeZone {
   /** Formats an instant with the zone's offset from UTC, which is then parsed from the text. */
   private readonly format: Intl.DateTimeFormat;
+
+  /**
+   * Returns the zone of this name. Zones are shared, because each holds a formatter, which is slow to create.
+   *
+   * @throws RangeError for an unknown name
+   */
+  static named(name: string): TimeZone {
+    if (zonesByName.size >= maxCachedZones) zonesByName.clear();
+    const zone = zonesByName.get(name) ?? new TimeZone(name);
+    zonesByName.set(name, zone);
+    return zone;
+  }
+
+  /** The name with its usual capitals. An alias stays, because Node would turn Asia/Kolkata into Asia/Calcutta. */
+  get usualName(): string {
+    const resolved = this.format.resolvedOptions().timeZone;
+    return resolved.toLowerCase() === this.name.toLowerCase() ? resolved : this.name;
+  }
 
   /** @throws RangeError for an unknown name */
   constructor(readonly name: string) {

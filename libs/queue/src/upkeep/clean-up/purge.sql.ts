@@ -70,14 +70,16 @@ export const eraseRepeatsSql = (
 
 /**
  * The statement that runs before the purge of a channel of handlers. It waits for a preparation of incoming deliveries
- * that is in progress, so that the purge sees them, and records the purge for later preparations.
+ * that is in progress, so that the purge sees them, and records the purge for later preparations. It also deletes the
+ * recipient's schedules, and so waits for a tick that is being recorded.
  *
  * `$recipients` is an array of JSON values, one of which the recipient must contain.
  */
 export const notePurgeSql = new NamedSql(
   ['token', 'channel', 'recipients'],
   (schema) =>
-    `noted AS (SELECT ${schema}.note_purge($channel::text, recipient) AS is_noted
+    `noted AS (SELECT ${schema}.purge_event_schedules($channel::text, recipient)
+                      AND ${schema}.note_purge($channel::text, recipient) AS is_noted
                  FROM unnest($recipients::text::jsonb[]) recipient WHERE ${isOpen('$token')})`,
 );
 

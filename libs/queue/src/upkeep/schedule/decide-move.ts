@@ -1,13 +1,8 @@
+import { dueTicks } from '../../core/calendar/recurrence';
 import { Schedule } from '../../core/calendar/schedule';
 import { TimeZone } from '../../core/calendar/time-zone';
 import type { OffBy } from '../../channels/registry/known-handlers';
 import type { DatabaseClock, ScheduleCursor, StoredCursor } from './schedule.sql';
-
-/**
- * How late a running process may be and still record every tick, in ms. After a longer stall, the ticks count as
- * missed.
- */
-const maxCatchUpMs = 60_000;
 
 /** A scheduled handler of this process. */
 export interface LocalSchedule {
@@ -87,16 +82,15 @@ export function decideMove(
   const schedule = parseStoredSchedule(stored, local.schedule);
   if (!schedule) return undefined;
   const { clockAhead } = stored;
-  const first = stored.nextAt + clockAhead;
-  const now = clock.now + clockAhead;
-  const wasWatching = stored.nextAt > Math.max(watchedSince, clock.now - maxCatchUpMs);
-  const ticks = wasWatching ? schedule.ticksUntil(first, now) : [schedule.latestTick(first, now)];
-  const newest = ticks.at(-1)!;
-  const cursor = { ...stored, version: stored.version + 1, nextAt: schedule.after(newest) - clockAhead };
-  if (now - newest > local.maxAge) {
-    return { cursor: { ...cursor, skips: newest - clockAhead }, ticks: [], expired: newest };
-  }
-  return { cursor: { ...cursor, lastAt: newest - clockAhead }, ticks };
+  const { ticks, nextAt, expired } = dueTicks(schedule, {
+    first: stored.nextAt + clockAhead,
+    now: clock.now + clockAhead,
+    watchedMs: clock.now - watchedSince,
+    maxAge: local.maxAge,
+  });
+  const cursor = { ...stored, version: stored.version + 1, nextAt: nextAt - clockAhead };
+  if (expired !== undefined) return { cursor: { ...cursor, skips: expired - clockAhead }, ticks, expired };
+  return { cursor: { ...cursor, lastAt: ticks.at(-1)! - clockAhead }, ticks };
 }
 
 /**
@@ -106,7 +100,7 @@ export function decideMove(
 function parseStoredSchedule(cursor: ScheduleCursor, local: Schedule): Schedule | undefined {
   if (hasSameExpression(cursor, local)) return local;
   try {
-    return new Schedule(cursor.expression, new TimeZone(cursor.timeZone));
+    return new Schedule(cursor.expression, TimeZone.named(cursor.timeZone));
   } catch {
     return undefined;
   }

@@ -49,6 +49,16 @@ const stopsTicks = (schema: string): string => `(${isUncheckedCopy(schema)} OR E
           OR p.channel = s.channel AND p.lane IN ('', s.name) AND p.reason = 'operator')
      AND ${isPauseInForce}))`;
 
+/**
+ * Selects when the schedules of each event type are due, as `next`, and whether a pause of everything or an unchecked
+ * copy of the database stops their ticks. The pause of a handler doesn't, because other handlers may need the event.
+ */
+export const nextEventTicksSql = (schema: string): string => `
+SELECT ${schema}.next_event_ticks() AS next,
+       ${isUncheckedCopy(schema)} OR EXISTS (
+         SELECT FROM ${schema}.delivery_pauses p
+          WHERE p.channel = '${everyChannel}' AND p.lane = '' AND ${isPauseInForce}) AS "isStopped"`;
+
 /** Identifies a schedule by the channel and the name of its handler. */
 export interface ScheduleId {
   readonly channel: string;

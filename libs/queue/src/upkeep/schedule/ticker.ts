@@ -31,6 +31,7 @@ import { Loop } from '../../core/process/loop';
 import { Queue } from '../../database/queue';
 import { WakeUps } from '../../database/wake-up/wake-ups';
 import { beginSchedule, decideMove, decideMoveWhileOff, type CursorMove, type LocalSchedule } from './decide-move';
+import { EventTicker } from './event-ticker';
 import { OffSchedules } from './off-schedules';
 import {
   advanceCursorsSql,
@@ -93,12 +94,15 @@ export class Ticker {
     private readonly reports: ProcessReports,
     private readonly wakeUps: WakeUps,
     private readonly queue: Queue,
+    /** Records the ticks of `recorder.schedule`. This class starts and stops it. */
+    readonly events: EventTicker,
   ) {
     this.offSchedules = new OffSchedules(database, reports);
   }
 
   /** Records the ticks of these channels from now on. Never rejects. */
   async start(channels: readonly string[]): Promise<void> {
+    this.events.start(channels);
     if (this.runningSchedules.length > 0 || this.loop.isStopped) return;
     this.runningSchedules = this.runnableSchedules(channels);
     if (this.runningSchedules.length > 0) await this.loop.runOnce();
@@ -110,7 +114,7 @@ export class Ticker {
     // day.
     const off = this.runningSchedules.filter(({ offBy }) => offBy);
     const checkOffSchedules = (): unknown => off.length > 0 && this.advance(off, new Map()).catch(() => undefined);
-    await withTimeout(shutdownTimeoutMs, this.loop.stop().then(checkOffSchedules));
+    await withTimeout(shutdownTimeoutMs, Promise.all([this.loop.stop().then(checkOffSchedules), this.events.stop()]));
   }
 
   /**
@@ -150,13 +154,18 @@ export class Ticker {
    *
    * @returns the ms until the next tick; Infinity without one
    */
-  async recordDue(channels: readonly string[]): Promise<number> {
-    return (await this.advance(this.runnableSchedules(channels), new Map())).untilNext;
+  async recordDue(channels: readonly string[], signal?: AbortSignal): Promise<number> {
+    const schedules = this.runnableSchedules(channels);
+    const untilNext = schedules.length > 0 ? (await this.advance(schedules, new Map())).untilNext : Infinity;
+    if (!this.events.mayHaveSchedules(channels, this.inTests)) return untilNext;
+    const readAt = performance.now();
+    const untilEvent = await this.events.recordDue(channels, signal);
+    return Math.min(untilNext - (performance.now() - readAt), untilEvent);
   }
 
-  /** Whether this process has a scheduled handler in one of the channels. */
+  /** Whether this process may have ticks to record for one of the channels. */
   serves(channels: readonly string[]): boolean {
-    return this.runnableSchedules(channels).length > 0;
+    return this.runnableSchedules(channels).length > 0 || this.events.mayHaveSchedules(channels, this.inTests);
   }
 
   /** Returns the schedules in these channels whose handlers this process may run. */

@@ -139,6 +139,7 @@ export function waitingSql(schema: string): string {
   return `
 SELECT ${isUncheckedCopy(schema)} AS copied,
        ${anyChannelPaused} AS paused,
+       (SELECT ${schema}.next_event_ticks()) AS event_ticks,
        ${anyDelivery(`d.status = 'pending' AND d.ordering_key IS NULL AND d.lane = '' AND ${claimable('d')}`)} AS plain,
        ${anyDelivery(`${readyInLane} AND ${unleased('d')}`)}
          OR ${anyBecameDue(schema, 'c.channel')}

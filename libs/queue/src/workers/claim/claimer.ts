@@ -5,6 +5,7 @@ import { BatchLoader } from '../../database/connections/batch-loader';
 import { orderValues } from '../../database/connections/named-sql';
 import { statementTextCache } from '../../database/connections/statement-text-cache';
 import type { WorkerDatabase } from '../../database/connections/worker-database';
+import type { NextEventTicks } from '../../core/calendar/recurrence';
 import { newClaimToken } from '../../core/delivery/claim-token';
 import {
   toArrayLiteral,
@@ -110,7 +111,7 @@ interface Deferral {
 type ScanRow = { readonly report: Omit<ScanResult, 'claims' | 'start'> };
 
 /** What a poll found for one channel: which claim paths may have work, and whether the database is a copy or paused. */
-type PollRow = Record<ClaimPath | 'copied' | 'paused', boolean>;
+type PollRow = Record<ClaimPath | 'copied' | 'paused', boolean> & { readonly event_ticks: NextEventTicks };
 
 /** A row of a claim by id: a claimed delivery if there is one, and the totals that `claimRecordedSql` describes. */
 type RecordedRow = (ClaimRow | { id: null }) & { found: number; has_left: boolean | null };
@@ -157,6 +158,8 @@ export class Claimer {
   readonly unpausedAt = new Map<string, number>();
   /** The check that pauses sending in a copied database. It must run before the first claim. */
   readonly copyCheck: CopyCheck;
+  /** Called after each poll, which also reads when the schedules of events are due. */
+  onEventTicks: ((next: NextEventTicks) => void) | undefined;
 
   constructor(
     private readonly database: WorkerDatabase,
@@ -181,6 +184,7 @@ export class Claimer {
     ]);
     this.unpausedAt.set(channel, row.paused ? -Infinity : askedAt);
     await this.copyCheck.observe(row.copied);
+    this.onEventTicks?.(row.event_ticks);
     return claimPaths.filter((path) => row[path]);
   }
 

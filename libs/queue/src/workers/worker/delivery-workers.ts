@@ -104,6 +104,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       database.obstacles.report('environment', { problem, action, isNote: true });
       void this.beforeApplicationShutdown();
     });
+    this.parts.claimer.onEventTicks = (next) => ticker.events.expect(next);
     observer.subscribe(ticker.skipped);
     observer.onFlush(() => ticker.skipped.clear());
     const claims = new ClaimByHand(this.parts.claimer, holds, database, queue.schema);
@@ -314,17 +315,17 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Records the due ticks of scheduled handlers, for callers without permanent workers.
+   * Records the due ticks of all schedules, for callers without permanent workers.
    *
    * @returns the ms until the next tick; Infinity without one
    * @internal
    */
-  recordTicks(channels: readonly Channel[] = this.channels.all()): Promise<number> {
+  recordTicks(channels: readonly Channel[] = this.channels.all(), signal?: AbortSignal): Promise<number> {
     return inOwnContext(async () => {
       const names = channels.map(({ name }) => name);
       if (!this.ticker.serves(names)) return Infinity;
       await this.parts.claimer.copyCheck.run();
-      return await this.ticker.recordDue(names);
+      return await this.ticker.recordDue(names, signal);
     });
   }
 
@@ -338,7 +339,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     limits: DrainLimits,
   ): Promise<{ tally: AttemptTally; isComplete: boolean }> {
     if (!this.areWorkersOff && !this.stopping && channels.length > 0) await this.parts.claimer.copyCheck.run();
-    if (!this.stopping && !limits.signal.aborted) await this.recordTicks(channels);
+    if (!this.stopping && !limits.signal.aborted) await this.recordTicks(channels, limits.signal);
     const drain = new Drain(channels, this.parts, this.preparer, this.unfinishedDrainTurns);
     if (this.stopping) return { tally: drain.tally, isComplete: false };
     this.drains.add(drain);
