@@ -1,4 +1,4 @@
-import { DeliveryOperations, DeliveryRecorder, failed } from 'nest-deliveries';
+import { DeliveryOperations, DeliveryRecorder, failed, scheduled } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { printStory } from '../../../libs/commands/src/commands/story.command';
 import { startDashboardApp } from '../../support/operators/dashboard-app';
@@ -39,6 +39,26 @@ it('says when a reminder runs and what replaced it, and counts neither as waitin
     expect(await operations.failures()).toEqual([]);
     await app.nest.get(DeliveriesTester).drain({ until: '2h' });
   }
+});
+
+it('offers Run now instead of a retry once a newer tick has replaced a failed one', async () => {
+  const providers = [handlerOf(scheduled('0 0 29 2 *'), { name: 'report' }, () => failed('no_data'))];
+  const app = fixture.keep(
+    await startDashboardApp(fixture.database.url, { providers, deliveries: { imports: [DeliveriesTestingModule] } }),
+  );
+  const page = async (path: string) => (await fetch(app.url + path, { headers: { cookie: 'operator=grace' } })).text();
+  async function runNow(): Promise<string> {
+    const { deliveryId } = await app.nest.get(DeliveryOperations).runNow('report', { actor: 'grace' });
+    await app.nest.get(DeliveriesTester).drain();
+    return deliveryId;
+  }
+  const older = await runNow();
+  expect(await page(`messages/${older}`)).toContain('Retry now');
+
+  await runNow();
+  const shown = await page(`messages/${older}`);
+  expect(shown).toMatch(/A newer run has replaced it.*Run now/s);
+  expect(shown).not.toMatch(/Retry now|Run before/);
 });
 
 it("says what dedupeUntil: 'ended' does, and offers no retry once a newer delivery has the key", async () => {

@@ -31,7 +31,13 @@ it('ends as failed with its error, and gaveUp comes once until a tick succeeds',
     [tick(0), 'no_data'],
     [tick(4), 'no_data'],
   ]);
-  expect(await operations.situation()).toMatchObject({ severity: 'warning', handler: 'report', failed: 4 });
+  expect(await operations.situation()).toMatchObject({
+    severity: 'warning',
+    handler: 'report',
+    failed: 4,
+    actions: ['see'],
+    advice: expect.stringContaining('run the handler now'),
+  });
 });
 
 it('ends as failed if it was still running when the next tick came', async () => {

@@ -23,6 +23,7 @@ import {
 import {
   hasHandlers,
   hasLatestOnlyKey,
+  isReplacedTick,
   inboxSenderOf,
   isAddressSubject,
   isSkipReason,
@@ -227,6 +228,7 @@ function deliveryButtons(view: View, facts: MessageFacts): HtmlValue[] {
     const newer = `${view.root}${messageHref(delivery.dedupeKeyTakenBy)}`;
     return [html`<a class="button" href="${newer}">See the newer one</a>`, cancel];
   }
+  if (isReplacedTick(delivery)) return [runAgainButton(view, facts), cancel];
   if (status === 'failed' || (status === 'cancelled' && orderingKey === null)) {
     return [form(view, 'retry', { id }, html`<button class="key">Retry now</button>`), cancel];
   }
@@ -326,7 +328,7 @@ function detailFacts(view: View, facts: MessageFacts): Fact[] {
       wasFiltered(delivery) ? 'Reason' : 'Last error',
       lastError !== null && all(lastError, { channel, error: lastError }),
     ],
-    [hasHandlers(channel) ? 'Run before' : 'Send before', deadline && view.clock.time(deadline)],
+    [hasHandlers(channel) ? 'Run before' : 'Send before', deadline && !isTick(delivery) && view.clock.time(deadline)],
     ['Message id', message && message.id !== id && html`<code>${message.id}</code>`],
     [
       'Event id',

@@ -10,7 +10,7 @@ import {
   type WithOutcome,
 } from '../../../../operations/src';
 import type { Tone } from '../../../../pages/src';
-import { copyLostReason, hasLatestOnlyKey, skippedError, wasReplaced } from '../../../../queue/src';
+import { copyLostReason, hasLatestOnlyKey, isReplacedTick, skippedError, wasReplaced } from '../../../../queue/src';
 import { type Sentence, upcomingTime } from '../view/clock';
 import { spanText } from '../view/text';
 import { errorName, lastThrowingAttempt } from './failure-view';
@@ -122,6 +122,12 @@ const handlerHeadlines = (
 /** Says why a failed or cancelled delivery has no button for a retry, under `dedupeUntil: 'ended'`. */
 const keyTakenText = 'A newer delivery has taken its dedupeKey, so it can’t be retried.';
 
+/** Says which newer delivery keeps a failed one from being retried, if any. */
+function whyNoRetry(delivery: DeliveryDetail): string | undefined {
+  if (isReplacedTick(delivery)) return 'A newer run has replaced it, so it can’t be retried.';
+  return delivery.dedupeKeyTakenBy ? keyTakenText : undefined;
+}
+
 /** Names the one reason to wait that only a delivery with `dedupeUntil: 'ended'` has. */
 const openRepeatText = ' It doesn’t start while a transaction that has repeated its dedupeKey is open.';
 
@@ -180,7 +186,7 @@ export function explainDelivery(
       orderingKey === null || hasLatestOnlyKey(delivery)
         ? ''
         : ` Later deliveries of ${orderingKeyText(delivery)} wait for it.`;
-    const next = delivery.dedupeKeyTakenBy ? keyTakenText : 'It won’t be retried automatically.';
+    const next = whyNoRetry(delivery) ?? 'It won’t be retried automatically.';
     return {
       headline: [threw ?? headlines.failed],
       details: [...meaning, `${lastFailureSentence(lastError, attempts)} ${next}${behind}`],

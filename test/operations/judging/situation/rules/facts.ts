@@ -122,7 +122,14 @@ export const waiting = builder<Stored.WaitingWork>({
   hasSurvived: false,
 });
 
-const givenUp = { error: 'TypeError', failed: 2, failedJustNow: 0, sameError: true, areAddressesRefused: false };
+const givenUp = {
+  error: 'TypeError',
+  failed: 2,
+  failedJustNow: 0,
+  sameError: true,
+  areAddressesRefused: false,
+  areReplacedTicks: false,
+};
 export const lost = builder<Stored.LostWork>({ ...crmWork, ...givenUp });
 const byOperator = { reason: 'operator', actor: 'ada' };
 export const pause = builder<Stored.PauseFacts>({ ...crm, ...byOperator, since, until: null, waiting: 3 });

@@ -3,6 +3,7 @@ import {
   inEachIndex,
   inTenantsOfHandler,
   isInFlight,
+  isReplacedTickSql,
   runningSince,
   shutdownKind,
   pendingIndexes,
@@ -43,7 +44,7 @@ export function lostWorkSql(schema: string, grouping: HandlerGrouping): string {
        ${ownOnly}
      LIMIT ${maxCountedDeliveries}`;
   const newest = `
-    SELECT d.last_error
+    SELECT d.last_error, ${isReplacedTickSql} AS is_replaced_tick
       FROM ${schema}.deliveries d
      WHERE d.status = 'failed'
        AND d.channel = c.channel
@@ -63,6 +64,7 @@ SELECT c.channel, w.*, e.*
  CROSS JOIN LATERAL (
    SELECT mode() WITHIN GROUP (ORDER BY last_error) AS error,
           count(DISTINCT last_error) <= 1 AS "sameError",
+          bool_and(is_replaced_tick) AS "areReplacedTicks",
           bool_and(${isRefusedAddressSql('c.channel', 'last_error')}) AS "areAddressesRefused"
      FROM (${newest}) d) e`;
 }

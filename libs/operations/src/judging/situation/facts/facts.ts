@@ -206,6 +206,8 @@ export interface LostWork extends Work {
   readonly sameError: boolean;
   /** Whether the newest ones are all emails whose address was refused. */
   readonly areAddressesRefused: boolean;
+  /** Whether the newest ones are all ticks that a newer one has replaced, and which can't be retried. */
+  readonly areReplacedTicks: boolean;
 }
 
 /** Webhooks to customers' endpoints that have failed with one error for which the application is at fault. */

@@ -9,6 +9,8 @@ export interface Judgement extends Omit<Situation, 'problem' | 'advice' | 'state
   readonly reason?: Reason;
   /** Whether a late handler runs as many attempts as its `globalConcurrency` allows. */
   readonly usesAllSeats?: boolean;
+  /** Whether the failed deliveries are ticks that can't be retried. */
+  readonly areReplacedTicks?: boolean;
   readonly further: readonly Judgement[];
 }
 

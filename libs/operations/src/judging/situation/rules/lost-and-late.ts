@@ -123,7 +123,7 @@ const lostFinding = (work: LostWork): Finding => ({
   since: work.since,
   sameError: work.sameError,
   failed: work.failed,
-  actions: ['see', 'retry_all'],
+  ...(work.areReplacedTicks ? { actions: ['see'], areReplacedTicks: true } : { actions: ['see', 'retry_all'] }),
 });
 
 /** Returns the warning about late work that no other finding explains. Its reason may be a pause. */

@@ -21,7 +21,7 @@ import {
 
 /** Makes a situation of what the rules have found: it replaces each reason by its `problem` and `advice`. */
 export function inWords(judgement: Judgement): Situation {
-  const { reason, usesAllSeats: _usesAllSeats, further, ...fields } = judgement;
+  const { reason, usesAllSeats: _usesAllSeats, areReplacedTicks: _areReplacedTicks, further, ...fields } = judgement;
   const { headline, details = '', advice }: Wording = reason ? wordReason(reason, judgement) : {};
   return {
     ...fields,

@@ -22,6 +22,9 @@ const queueErrorExplanations = new Map<string | null | undefined, string>([
   ['no_answer', 'The mailer has not answered. The emails may still be sent, so check the relay before a retry.'],
 ]);
 
+const replacedTicksStep =
+  'Newer ticks have replaced them. Fix the cause, run the handler now if its work is missing, and cancel them.';
+
 /** Returns advice for a finding about the application's work whose reason has none. */
 export function workAdvice(finding: Judgement): string | null {
   const { channel, error } = finding;
@@ -29,7 +32,8 @@ export function workAdvice(finding: Judgement): string | null {
   const isOfSeveralHandlers = hasHandlers(channel ?? '') && isRefusedAddress(channel!, error);
   if (!finding.harm && !finding.handler && !isOfSeveralHandlers) return null;
   const explanation = queueErrorExplanations.get(error) ?? explainIfEmail(channel ?? '', error);
-  return [explanation, nextStep(finding)].filter(Boolean).join(' ') || null;
+  const step = finding.areReplacedTicks ? replacedTicksStep : nextStep(finding);
+  return [explanation, step].filter(Boolean).join(' ') || null;
 }
 
 /** Explains the error of an email as the page of its delivery does. */
