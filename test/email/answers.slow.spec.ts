@@ -4,7 +4,7 @@ import { isLongRun } from '../support/long-run';
 import { until } from '../support/until';
 import { useMail } from './support/harness';
 import { type Answer, startProvider } from './support/provider';
-import { type Behaviour, startRawRelay, type Step } from './support/raw-relay';
+import { type Behaviour, shortenReplyTimeout, startRawRelay, type Step } from './support/raw-relay';
 import { type Letter, letter, type Server, type Way, ways } from './support/transports';
 
 const mail = useMail();
