@@ -17,10 +17,10 @@ import {
 import {
   type ExtraWork,
   type InsertCall,
-  insertCall,
   insertStatement,
   insertValues,
   recordManyCall,
+  slicedInsertCall,
   takingOrdinals,
 } from './insert.sql';
 import { assignOrdinals, assignRelativeOrdinals } from './ordinals';
@@ -79,7 +79,7 @@ export class DeliveryInserter {
     const remaining = deliveries.filter((delivery) => !hasDedupeKey(delivery));
     await this.run(
       tx,
-      insertCall(withDeliveryIds(events, listed), remaining, storyCall(events, listed, currentCause())),
+      slicedInsertCall(withDeliveryIds(events, listed), remaining, storyCall(events, listed, currentCause())),
     );
     markInserted(remaining);
   }
@@ -90,7 +90,12 @@ export class DeliveryInserter {
     const unkeyed = deliveries.filter((delivery) => !isKeyed(delivery));
     const story = storyCall(plan.events, deliveries, currentCause());
     const mark = this.nextMark(tx.connection);
-    await this.run(tx, insertCall(withDeliveryIds(plan.events, deliveries), unkeyed, story), addingMark, String(mark));
+    await this.run(
+      tx,
+      slicedInsertCall(withDeliveryIds(plan.events, deliveries), unkeyed, story),
+      addingMark,
+      String(mark),
+    );
     markInserted(unkeyed);
     // An invalid row of a query deletes the events again, which a mark wouldn't show.
     if (plan.queries.length === 0) for (const delivery of deliveries) delivery.mark = mark;
@@ -163,7 +168,13 @@ export class DeliveryInserter {
     return mark;
   }
 
-  private run(tx: CallerTransaction, call: InsertCall, extra?: ExtraWork, ...extraValues: string[]): Promise<string> {
+  private run(
+    tx: CallerTransaction,
+    call: InsertCall | Promise<InsertCall>,
+    extra?: ExtraWork,
+    ...extraValues: string[]
+  ): Promise<string> {
+    if (call instanceof Promise) return call.then((built) => this.run(tx, built, extra, ...extraValues));
     return tx.answer(insertStatement(this.schema, call, extra), [tx.token, ...insertValues(call), ...extraValues]);
   }
 }

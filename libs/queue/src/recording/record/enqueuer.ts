@@ -38,10 +38,15 @@ export class Enqueuer {
     const { name, instance } = this.channels.of(channelClass);
     const event = newEnqueuedEvent(name);
     const size = new RecordSize();
-    const deliveries = drafts.map((given) => {
+    const slices = this.writer.newSliceCounter();
+    const deliveries: NewDelivery[] = [];
+    // The caller may change its list during a break.
+    for (const given of drafts.slice()) {
       const { draft, names } = checkAndNameDraft(name, instance, given);
-      return newDelivery(event.id, { draft: size.addDraft(draft), names });
-    });
+      deliveries.push(newDelivery(event.id, { draft: size.addDraft(draft), names }));
+      const pause = slices.add(1);
+      if (pause) await pause;
+    }
     await this.write(tx, event, deliveries, { skipIdleEvent: true });
     return deliveries.map(({ recorded }) => recorded);
   }

@@ -19,6 +19,7 @@ import type { CallerTransaction, Transaction } from '../../database/transaction/
 import { CallerTransactions } from '../../database/transaction/caller-transactions';
 import { SingleStatement } from '../../database/transaction/single-statement';
 import { StandaloneCalls } from '../../database/transaction/standalone-calls';
+import { TransactionFinder } from '../../database/transaction/transaction-finder';
 import { CommitWatch } from '../../database/wake-up/commit-watch';
 import { type LeaseOffer, RecordedLeases } from '../lease/recorded-leases';
 import { currentCause } from '../story/cause';
@@ -40,6 +41,7 @@ import {
   withDeliveryIds,
 } from './plan';
 import { QueryInserter } from './query-inserter';
+import { rowsPerSlice, SliceCounter } from './slices';
 import { TransactionlessFanOut } from './without-transaction';
 
 /** The one statement that writes a whole plan. */
@@ -82,6 +84,7 @@ export class EventWriter {
     private readonly leases: RecordedLeases,
     private readonly commits: CommitWatch,
     private readonly reports: ProcessReports,
+    private readonly finder: TransactionFinder,
   ) {}
 
   /**
@@ -136,7 +139,12 @@ export class EventWriter {
   // Step 1: plan
 
   private plan(events: readonly DeliveryEvent[], tx: TransactionHandle, eventId?: string): FanOut {
-    return new FanOut(this.channels.all(), this.unwanted, events, tx, eventId);
+    return new FanOut(this.channels.all(), this.unwanted, events, tx, this.newSliceCounter(), eventId);
+  }
+
+  /** Returns the counter for the plan of one call. Each slice gives the call more time before a warning says it hangs. */
+  newSliceCounter(): SliceCounter {
+    return new SliceCounter((rows) => this.finder.warnings.allowTimeFor(rows));
   }
 
   // Step 2: enter
@@ -174,7 +182,8 @@ export class EventWriter {
   // Step 3: write
 
   private async write(tx: CallerTransaction, plan: RecordPlan): Promise<Written> {
-    if (!fitsOneStatement(plan)) return await this.writeInSteps(tx, plan);
+    const rowCount = plan.deliveries.reduce((sum, { length }) => sum + length, plan.events.length);
+    if (!fitsOneStatement(plan) || rowCount > rowsPerSlice) return await this.writeInSteps(tx, plan);
     const insert = this.prepareInsert(tx.connection, plan);
     const answer = await this.runInsert(tx, insert.call);
     return await this.readAnswer(tx, plan, insert, answer);

@@ -10,6 +10,7 @@ import { namesOfDraft, namingOf } from '../story/names';
 import { checkDraft, checkDraftList, checkEvent } from './check-draft';
 import type { EventQuery, NewDelivery, RecordPlan } from './plan';
 import { RecordSize } from './record-size';
+import type { SliceCounter } from './slices';
 
 /** A validated draft, with the names by which operators can find its delivery. */
 type NamedDraft = Pick<NewDelivery, 'draft' | 'names'>;
@@ -59,16 +60,17 @@ export class FanOut {
     unwanted: UnwantedEvents,
     events: readonly DeliveryEvent[],
     tx: TransactionHandle,
+    slices: SliceCounter,
     eventId?: string,
   ) {
-    this.steps = fanOutSteps(channels, unwanted, events, tx, eventId);
+    this.steps = fanOutSteps(channels, unwanted, events, tx, slices, eventId);
   }
 
   /**
    * Calls the channels without awaiting anything.
    *
-   * @returns undefined if a channel is asynchronous, or if something is invalid. {@link finish} then continues, or
-   *   throws
+   * @returns undefined if a channel is asynchronous, the call is large, or something is invalid. {@link finish} then
+   *   continues, or throws
    */
   trySync(): RecordPlan | undefined {
     try {
@@ -99,18 +101,18 @@ function* fanOutSteps(
   unwanted: UnwantedEvents,
   events: readonly DeliveryEvent[],
   tx: TransactionHandle,
+  slices: SliceCounter,
   eventId: string | undefined,
 ): Generator<unknown, RecordPlan, unknown> {
   const size = new RecordSize();
-  const result: RecordPlan = {
-    events: events.map((event) => {
-      const checked = checkEvent(event);
-      size.addEvent(checked.payload);
-      return { id: eventId ?? uuidv7(), ...checked };
-    }),
-    deliveries: [],
-    queries: [],
-  };
+  const result: RecordPlan = { events: [], deliveries: [], queries: [] };
+  for (const event of events) {
+    const checked = checkEvent(event);
+    size.addEvent(checked.payload);
+    result.events.push({ id: eventId ?? uuidv7(), ...checked });
+    const pause = slices.add(1);
+    if (pause) yield pause;
+  }
   for (const [index, event] of events.entries()) {
     const { id, type, payload } = result.events[index]!;
     const deliveries: NewDelivery[] = [];
@@ -129,6 +131,8 @@ function* fanOutSteps(
           const handlerTitle = lanes?.get(draft.lane!)!.declared.title;
           const { draft: checked, names } = checkAndNameDraft(name, instance, draft, handlerTitle);
           deliveries.push(newDelivery(id, { draft: size.addDraft(checked, payload), names }));
+          const pause = slices.add(1);
+          if (pause) yield pause;
         }
       }
     }

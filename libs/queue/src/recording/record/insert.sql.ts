@@ -22,6 +22,7 @@ import {
   type SqlText,
 } from './columns';
 import { hasOne } from './has-one';
+import { rowsPerSlice, toJsonInSlices } from './slices';
 
 /** The database functions that insert events with their deliveries, and the names of their arguments after the token. */
 const insertParameters = {
@@ -67,6 +68,20 @@ export function insertCall(
 ): InsertCall {
   const isOne = hasOne(events) && hasOne(deliveries) && hasOne(events[0].deliveryIds);
   return isOne ? recordOneCall(events[0], deliveries[0], story) : recordManyCall(events, deliveries, story);
+}
+
+/** Like {@link insertCall}, but returns a promise if the rows are too many to serialize without a break. */
+export function slicedInsertCall(
+  events: readonly NewEvent[],
+  deliveries: readonly DeliveryRow[],
+  story: StoryCall | undefined,
+): InsertCall | Promise<InsertCall> {
+  if (events.length + deliveries.length <= rowsPerSlice) return insertCall(events, deliveries, story);
+  const lists = [
+    toJsonInSlices(events, eventsToJson),
+    toJsonInSlices(deliveries, (slice) => deliveriesToJson(deliveryColumns, slice)),
+  ];
+  return Promise.all(lists).then((values) => ({ of: 'record_many', values, story }));
 }
 
 function recordOneCall(event: NewEvent, delivery: DeliveryRow, story: StoryCall | undefined): InsertCall {
