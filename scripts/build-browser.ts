@@ -26,7 +26,7 @@ export function generateModule(name: string): string {
     minify: true,
     write: false,
   });
-  const script = JSON.stringify(outputFiles[0].text);
+  const script = JSON.stringify(outputFiles.map(({ text }) => text).join(''));
   return `// Written by \`npm run build:browser\` from the files in browser/. Don't edit it.\nexport const script: string = ${script};\n`;
 }
 

@@ -8,6 +8,8 @@ import { refreshIntervalMs } from '../../libs/admin/src/dashboard/pages/operatio
 import { outputCard } from '../../libs/admin/src/dashboard/pages/output-view';
 import { processesPage } from '../../libs/admin/src/dashboard/pages/processes-page';
 import { receiverBadgeState } from '../../libs/admin/src/dashboard/pages/receiver-table';
+import { receiversPage } from '../../libs/admin/src/dashboard/pages/receivers-page';
+import { searchPage } from '../../libs/admin/src/dashboard/pages/search-page';
 import { timelineView } from '../../libs/admin/src/dashboard/pages/timeline';
 import { Clock } from '../../libs/admin/src/dashboard/view/clock';
 import { jsonExcerpt } from '../../libs/admin/src/dashboard/view/json-excerpt';
@@ -138,4 +140,14 @@ describe('lists of processes', () => {
     const { main } = handlerPage(view, { ...facts, processes: many(11, 'live') } as never);
     expect([countIn(main, 'box:'), countIn(main, 'And 1 more')]).toEqual([10, 1]);
   });
+});
+
+it.each([true, false])('says that it knows receivers only by id, if a command serves it: %s', (isCommand) => {
+  const receivers = [{ channel: 'partners', lane: '7', name: '7', pauses: [], waiting: 0, failed: 0 }];
+  const situation = { kind: 'fine', further: [], at: now };
+  const pages = [
+    receiversPage({ ...view, isCommand }, { limit: 50, receivers, situation } as never),
+    searchPage({ ...view, isCommand }, { text: 'Globex', hits: [], subjects: [] } as never),
+  ];
+  expect(pages.map(({ main }) => markup(main).includes('only by id'))).toEqual([isCommand, isCommand]);
 });

@@ -161,6 +161,33 @@ it('names the handler or receiver and the subject in each row of the log', async
   ]);
 });
 
+it('names the pause that keeps a run waiting, after each button that starts one', async () => {
+  await until('all have failed', async () => (await fixture.rows(`lane = 'crm' AND status = 'failed'`)).length === 3);
+  const [{ id }] = await fixture.rows(`lane = 'crm'`);
+  await app().operations.pause({ channel: 'handlers' }, by);
+  fixture.onCleanup(() => app().operations.resume({ channel: 'handlers' }, by));
+
+  const pages = [
+    await (await open('handler', { name: 'report' })).click('Run now'),
+    await (await open('messages', { handler: 'crm' })).click('Run now', { id }),
+    await open('failures').then((page) => page.click(/Retry \d/.exec(page.text)![0])),
+  ];
+
+  const warning = expect.stringContaining('but nothing runs while handlers is paused.');
+  expect(pages.map(({ notice }) => notice)).toEqual([warning, warning, warning]);
+});
+
+it('says why the retry of a cancelled job waits', async () => {
+  await record(app().nest, exportAsked({}));
+  const { id } = await until(
+    'it runs',
+    async () => (await fixture.rows(`lane = 'export' AND claim_token IS NOT NULL`))[0],
+  );
+  await app().operations.cancel(id, by);
+  const page = await (await open(`messages/${id}`)).click('Retry now');
+  expect(page.heading).toContain('The cancelled attempt may still be running');
+});
+
 it('calls an error without a place “not thrown”', async () => {
   expect((await open('messages', { place: 'none' })).text).toContain('Error not thrown');
 });

@@ -239,9 +239,6 @@ it('says that it can’t search for what needs the application’s keys', async 
     expect(page.text).toContain('This dashboard doesn’t have the application’s keys');
     expect(page.text).not.toContain('first recipient');
   }
-  for (const path of ['search?q=Globex', 'messages?lane=Globex']) {
-    expect((await ServedPage.open(`${root}/${path}`, cookie)).text).toContain('its own channels only by id');
-  }
 });
 
 it('names the database without its password, and ends at Ctrl-C while a page waits for a frozen database', async () => {

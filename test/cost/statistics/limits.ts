@@ -17,7 +17,7 @@ const maxPagesPerScan = 6;
 const surveyingCallers = [
   /^monitoring\/counter\/(reading|queue-counter)$/,
   /^operations\/judging\/(situation|overview|handlers)\//,
-  /^operations\/reading\/(channels\/channel-names|search\/search|list\/recipient-shapes|describe\/receiver-(finder|names))$/,
+  /^operations\/reading\/(channels\/channel-names|search\/(search|stored-spellings)|list\/recipient-shapes|describe\/receiver-(finder|names))$/,
   /^operations\/changing\/replay\/replay-(planner|steps)$/,
   /^queue\/channels\/applications\/mismatches$/,
 ];

@@ -5,6 +5,7 @@ import {
   type DeliveryStatus,
   hasHandlers,
   InvalidRequestError,
+  isHold,
 } from '../../../queue/src';
 import {
   type DeliveryConditions,
@@ -98,13 +99,14 @@ export class DashboardActions {
       if (isUnconfirmedRetry && expiryWarning(await this.finder.countBehind(kind, conditions))) {
         return { goTo: confirmHref(kind, conditions) };
       }
+      const paused = kind === 'cancel' ? undefined : await this.warnIfAnyIsPaused(conditions);
       const { warning } = await this.operations.begin(kind, conditions, {
         actor,
         restartAgeBehind: readRestartAgeBehind(form),
         ...(over !== '' && { over }),
         ...(asOf && { asOf }),
       });
-      return warning === undefined ? undefined : { tone: 'warn', text: [warning] };
+      return warning === undefined ? paused : { tone: 'warn', text: [warning] };
     },
     'retry-group': async (form, actor, view) => {
       const conditions = readConditions(form, view);
@@ -116,7 +118,7 @@ export class DashboardActions {
       if (retryAsOf) {
         await this.operations.begin('retry', conditions, { actor, asOf: retryAsOf, restartAgeBehind: true });
       }
-      return undefined;
+      return this.warnIfAnyIsPaused(conditions);
     },
     selected: async (form, actor, view, query) => {
       const ids = form.getAll('id').map((id) => read.id(id, 'id'));
@@ -138,16 +140,18 @@ export class DashboardActions {
         } else await this.operations.begin(kind, conditions, { actor, asOf });
       }
       if (confirmation !== undefined) return { goTo: confirmation };
-      return hasChangeable
-        ? undefined
-        : { tone: 'warn', text: ['Nothing was done: these deliveries have ended, or are scheduled for later.'] };
+      if (hasChangeable) return isCancel ? undefined : this.warnIfAnyIsPaused(conditions);
+      return { tone: 'warn', text: ['Nothing was done: these deliveries have ended, or are scheduled for later.'] };
     },
     'run-now': async (form, actor, view) => {
       const channel = readSingleValue(form, 'channel') || undefined;
       const handler = readSingleValue(form, 'handler');
       const earlier = await this.stale.findExtraRun(view, handler);
       if (earlier) return earlier;
-      const { warning } = await this.operations.runNow(handler, { actor, channel });
+      const run = await this.operations.runNow(handler, { actor, channel });
+      const paused = await this.warnIfPaused('Queued an extra run', { channel: run.channel, lane: run.handler });
+      if (paused) return paused;
+      const { warning } = run;
       return {
         tone: warning ? 'warn' : 'good',
         text: [`Queued an extra run. ${warning ?? 'The schedule stays as it is.'}`],
@@ -292,6 +296,25 @@ export class DashboardActions {
     const verb = hasHandlers(channel) ? 'runs' : 'is sent';
     const laneName = hasHandlers(channel) ? String(lane) : 'the receiver';
     return { tone: 'warn', text: [`${done}, but nothing ${verb} while ${pausedName(pause, laneName)} is paused.`] };
+  }
+
+  /** Returns a warning if a pause stops one of the newest deliveries that a bulk action selects. */
+  private async warnIfAnyIsPaused(conditions: DeliveryConditions): Promise<Notice | undefined> {
+    const pauses = (await this.operations.pauses()).filter(({ reason }) => !isHold(reason));
+    if (pauses.length === 0) return undefined;
+    const { deliveries, next } = await this.operations.list(conditions);
+    const unfinished = deliveries.filter(({ status }) => status !== 'succeeded');
+    const stopping = unfinished.map((each) => findPause(pauses, each.channel, each.handler ?? each.lane));
+    const at = stopping.findIndex(Boolean);
+    if (at < 0) return undefined;
+    const { channel, handler, receiverName } = unfinished[at]!;
+    const stopsAll = next === undefined && stopping.every((pause) => pause === stopping[at]);
+    const nothingHappens = hasHandlers(channel) ? 'nothing runs' : 'nothing is sent';
+    const name = pausedName(stopping[at]!, handler ?? receiverName ?? 'the receiver');
+    return {
+      tone: 'warn',
+      text: [`Queued, but ${stopsAll ? nothingHappens : 'some deliveries wait'} while ${name} is paused.`],
+    };
   }
 
   /** Sends one waiting delivery to each of these failing receivers, and reports how many succeeded. */

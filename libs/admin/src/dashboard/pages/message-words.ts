@@ -209,6 +209,13 @@ export function explainDelivery(
       details: [...meaning, `${why} Waiting uses up no attempt. Its turn is expected by `, dueAt, '.'],
     };
   }
+  const lastAttempt = delivery.attemptRows.at(-1);
+  if (lastAttempt?.outcome === 'cancelled' && lastAttempt.number === attempts && dueAt > now) {
+    return {
+      headline: ['This delivery waits until ', dueAt],
+      details: ['The cancelled attempt may still be running until then, and the next one must not overlap with it.'],
+    };
+  }
   if (lastError !== null) {
     return {
       headline: [threw ?? headlines.erred],

@@ -72,8 +72,9 @@ const activeFilterNames = (conditions: DeliveryConditions): (keyof DeliveryCondi
 /** Explains why a page of the list has no deliveries. */
 function emptyListView({ isCommand }: View, { conditions, page }: MessagesFacts): Html {
   if (page.next !== undefined) return emptyState('No match so far', 'Older deliveries have not been searched yet.');
-  if (isCommand && conditions.lane && !selectsHandlers(conditions))
+  if (isCommand && conditions.lane && !selectsHandlers(conditions)) {
     return emptyState('Nothing matches', unnamedReceiversNote);
+  }
   if (activeFilterNames(conditions).length > 0) return emptyState('Nothing matches', 'Remove a filter to see more.');
   return emptyState('Nothing here', 'Deliveries are listed until clean-up deletes them.');
 }

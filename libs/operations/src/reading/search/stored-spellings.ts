@@ -79,10 +79,13 @@ export class StoredSpellings {
     let newest: DeliverySummary[] | undefined;
     for (const name of Object.keys(namesOfDelivery) as NamedCondition[]) {
       const text = conditions[name];
-      if (!text || (await this.finder.list({ [name]: text, limit: 1 })).deliveries.length > 0) continue;
+      if (!text) continue;
+      const allNames = await this.readAllNames(name);
+      if (allNames.includes(text)) continue;
+      if ((await this.finder.list({ [name]: text, limit: 1 })).deliveries.length > 0) continue;
       newest ??= await this.readNewest([{}, { status: 'pending' }, { status: 'failed' }]);
       const recentNames = newest.flatMap(namesOfDelivery[name]).filter((each) => typeof each === 'string');
-      const spelling = chooseSpelling(text, [...(await this.readAllNames(name)), ...recentNames]);
+      const spelling = chooseSpelling(text, [...allNames, ...recentNames]);
       if (spelling !== text) corrected[name] = spelling;
     }
     return corrected;
