@@ -101,6 +101,8 @@ export const operatorCalls: Calls = {
       { error: 'broken' },
       { eventId },
       { customer: person },
+      { subject: `${name}-0` },
+      { tenant: person },
     ] as const) {
       await operations.list(filter);
       await operations.count(filter);

@@ -142,11 +142,22 @@ describe('the filter subject', () => {
 
     expect(await operations().preview('cancel', conditions)).toMatchObject({ count: 2 });
     const begun = await operations().begin('cancel', conditions, { actor: 'ada', startIn: 0 });
+    await fixture.reach(2, 'cancelled');
     await tester().drain();
 
     expect(begun).toMatchObject({ expected: 2, conditions });
     expect(await count({ status: 'cancelled' })).toBe(2);
     expect(await count({ subject: 'payment:4', status: 'succeeded' })).toBe(1);
+  });
+
+  it('lists scheduled deliveries soonest first', async () => {
+    await askTransfers();
+    const later = `now() + (payload->>'person')::integer * interval '1 hour'`;
+    await database.query(`UPDATE deliveries.deliveries SET due_at = ${later}, waiting_since = ${later}`);
+
+    const { deliveries } = await operations().list({ subject: 'payment:3', state: 'scheduled' });
+
+    expect(deliveries.map(({ subject }) => subject)).toEqual(['person:1', 'person:2']);
   });
 
   it('counts by state for the tabs of a list', async () => {
@@ -224,6 +235,14 @@ describe('the filter tenant', () => {
     expect(await count({ tenant: 'acme', subject: 'acme' })).toBe(2);
     expect(await count({ tenant: 'hooli', customer: 'acme' })).toBe(0);
     expect(await operations().preview('cancel', { tenant: 'hooli' })).toMatchObject({ count: 1 });
+  });
+
+  it('is found by a search for the customer, also if it is a subject', async () => {
+    await record(app(), synced({ tenant: 'acme', key: 'one' }, { subject: 'acme' }));
+
+    expect(await operations().search('acme', { recipients: true })).toContainEqual(
+      expect.objectContaining({ kind: 'customer' }),
+    );
   });
 
   it('ignores recipients', async () => {

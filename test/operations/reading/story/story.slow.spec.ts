@@ -155,7 +155,9 @@ it('links the progress of a subject to its list, which has the bulk actions', as
 
   expect(Object.fromEntries(new URL(list.url).searchParams)).toEqual({ status: 'pending', subject: 'ord_123' });
   expect(list.rows('Deliveries')).toEqual([expect.stringContaining('loyalty')]);
-  expect((await list.follow(/^Cancel all/)).text).toMatch(/1 delivery[^]*Subject ord_123/);
+  const confirmation = await list.follow(/^Cancel all/);
+  expect(confirmation.headline).toBe('Cancel 1 delivery?');
+  expect(confirmation.html).toMatch(/name="subject"\s+value="ord_123"/);
 });
 
 it('filters by subject in the admin API and the command', async () => {

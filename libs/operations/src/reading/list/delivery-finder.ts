@@ -31,6 +31,7 @@ import { type Customer, hasDeliveries, isLargerThan } from './customer.sql';
 import { type Hindrance, hindrancesSql } from './hindrances.sql';
 import {
   countSql,
+  countSubjectSql,
   groupsSql,
   hasTooManyPendingSql,
   listSql,
@@ -397,8 +398,10 @@ export interface TimedCount extends CappedCount {
 
 /** Counts a selection in one statement that reads at most `maxRows`. If it reaches that limit, the count is capped. */
 async function countOnce(run: SqlRunner, selection: Selection, maxRows: number): Promise<TimedCount> {
-  const text = countSql(selection, maxRows);
-  const rows = await run<{ count: number; as_of: Date }>(text, selection.values);
+  const subject = selection.indexedSubject;
+  const counted = subject === undefined ? selection : selection.withinSubject();
+  const text = subject === undefined ? countSql(counted, maxRows) : countSubjectSql(counted, subject, maxRows);
+  const rows = await run<{ count: number; as_of: Date }>(text, counted.values);
   const { count, as_of: asOf } = onlyRow(rows);
   const capped = count === maxRows;
   return { count: capped ? count - 1 : count, capped, asOf };

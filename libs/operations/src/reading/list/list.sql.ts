@@ -120,16 +120,11 @@ export function listByIdSql(
   return pageSql(selection, found, 'id', pageLimit);
 }
 
-/** Returns a subquery for the first `maxRows` deliveries of a subject after a position, newest first. */
-export function walkSubjectSql(
-  selection: Selection,
-  subject: string,
-  after: ListPosition | undefined,
-  maxRows: number,
-): string {
+/** Returns a subquery for the deliveries of a subject after a position, newest first. */
+export function walkSubjectSql(selection: Selection, subject: string, after?: ListPosition): string {
   const id = after?.id ?? maxUuid;
   const position = { eventId: selection.add(after?.eventId ?? id, 'uuid'), id: selection.add(id, 'uuid') };
-  return `${subjectDeliveriesSql(selection.schema, selection.add(subject, 'text'), position)} LIMIT ${maxRows}`;
+  return subjectDeliveriesSql(selection.schema, selection.add(subject, 'text'), position);
 }
 
 /**
@@ -150,7 +145,7 @@ export function listBySubjectSql(
   SELECT * FROM (
     SELECT d.created_at AS at, d.id, d.event_id, ${selection.allConditionsSql} AS fits,
            row_number() OVER (ROWS CURRENT ROW) = ${maxScannedRows} AS last
-      FROM (${walkSubjectSql(selection, subject, after, maxScannedRows)}) d) seen
+      FROM (${walkSubjectSql(selection, subject, after)} LIMIT ${maxScannedRows}) d) seen
    WHERE seen.fits OR seen.last
    LIMIT ${pageLimit}
 )`;
@@ -228,6 +223,17 @@ export function countSql(selection: Selection, maxRows: number): string {
   return `WITH RECURSIVE ${selection.chosen}
 SELECT count(*)::integer AS count, ${asOfColumn}
   FROM (SELECT FROM chosen CROSS JOIN LATERAL (${matchingSql(selection, '1')}) m
+         LIMIT ${selection.add(maxRows, 'bigint')}) found`;
+}
+
+/**
+ * Builds the statement that counts the matching deliveries of a subject, and stops reading at `maxRows` of them.
+ *
+ * @param selection has the other conditions
+ */
+export function countSubjectSql(selection: Selection, subject: string, maxRows: number): string {
+  return `SELECT count(*)::integer AS count, ${asOfColumn}
+  FROM (SELECT FROM (${walkSubjectSql(selection, subject)}) d WHERE ${selection.allConditionsSql}
          LIMIT ${selection.add(maxRows, 'bigint')}) found`;
 }
 

@@ -56,7 +56,7 @@ export async function countSubjectStates(run: SqlRunner, selection: Selection, s
   const text = `
 SELECT CASE WHEN ${selection.allConditionsSql} THEN CASE d.status WHEN 'pending' THEN ${stateSql} ELSE d.status END END AS name,
        count(*)::integer AS count
-  FROM (${walkSubjectSql(selection, subject, undefined, maxRows)}) d GROUP BY 1`;
+  FROM (${walkSubjectSql(selection, subject)} LIMIT ${maxRows}) d GROUP BY 1`;
   const rows = await run<{ name: string | null; count: number }>(text, selection.values);
   const capped = rows.reduce((sum, { count }) => sum + count, 0) === maxRows;
   const countOf = (name: string): CappedCount => ({ count: rows.find((row) => row.name === name)?.count ?? 0, capped });
