@@ -7,6 +7,11 @@ export interface Order {
   readonly item: string;
 }
 
-export const orderPlaced = deliveryEvent<Order & { readonly accountId: string }>('order_placed', {
-  subject: orderSubject,
+interface PlacedOrder extends Order {
+  readonly accountId: string;
+  readonly rush?: string | undefined;
+}
+
+export const orderPlaced = deliveryEvent<PlacedOrder>('order_placed', {
+  subject: (order) => [orderSubject(order), order.rush],
 });

@@ -13,6 +13,8 @@ export interface NewOrder {
   readonly item: string;
   /** The tenant of the store that sells the item. */
   readonly store?: string;
+  /** The subject that all orders of a rush share. */
+  readonly rush?: string;
 }
 
 interface StoredOrder extends Order {
@@ -45,13 +47,13 @@ export class OrdersService {
   place(orders: readonly NewOrder[]): Promise<Order[]> {
     return this.recorder.transaction(async (tx) => {
       const placed: StoredOrder[] = [];
-      for (const { number: reserved, accountId, item, store } of orders) {
+      for (const { number: reserved, accountId, item, store, rush } of orders) {
         const [order] = await tx.query<[StoredOrder]>(
           `INSERT INTO orders (number, account_id, item, store) VALUES (coalesce($1, ${nextNumberSql}), $2, $3, $4) RETURNING ${orderColumns}`,
           [reserved, accountId, item, store],
         );
         const { number } = order;
-        await this.notifier.record(tx, orderPlaced({ number, accountId, item }), [
+        await this.notifier.record(tx, orderPlaced({ number, accountId, item, rush }), [
           { accountId, kind: 'order_placed', data: { number, item } },
         ]);
         placed.push(order);

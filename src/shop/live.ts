@@ -32,6 +32,8 @@ export interface ShopState {
   readonly rush: number;
   /** The number of orders of a rush that are not placed yet. */
   readonly unplaced: number;
+  /** The subject of the latest rush. */
+  readonly lastRush: string | undefined;
   /** The number of the oldest order whose invoice has failed. */
   readonly complaint: number | undefined;
   /** The URL of the shop's database, whose port can change with a restart. */
@@ -79,12 +81,12 @@ export class LiveShopState {
 
   async read(): Promise<ShopState> {
     const today = new Date(new Date().setHours(0, 0, 0, 0));
-    const [situation, orders, waiting, arrived, [{ batches, complaint }]] = await Promise.all([
+    const [situation, orders, waiting, arrived, [{ batches, lastRush, complaint }]] = await Promise.all([
       this.operations.situation(),
       this.shop.latest(6),
       this.dataSource.query<DeliveryCountRow[]>(waitingSql),
       this.dataSource.query<DeliveryCountRow[]>(arrivedSql, [today]),
-      this.dataSource.query<[{ batches: number; complaint: number | null }]>(handlersSql),
+      this.dataSource.query<[{ batches: number; lastRush: string | null; complaint: number | null }]>(handlersSql),
     ]);
     const receivers = receiverNames.map((name) => ({
       name,
@@ -101,6 +103,7 @@ export class LiveShopState {
       receivers,
       rush,
       unplaced: batches * batchSize,
+      lastRush: lastRush ?? undefined,
       complaint: complaint ?? undefined,
       databaseUrl,
     };
@@ -127,9 +130,10 @@ SELECT channel, tenant, count(*)::integer AS count FROM deliveries.deliveries
 const waitingSql = countSql(`status = 'pending'`);
 const arrivedSql = countSql(`status = 'succeeded' AND settled_at >= $1`);
 
-/** Counts the batches of a rush that wait, and finds the oldest order whose invoice has failed. */
+/** Counts the batches of a rush that wait, and finds the latest rush and the oldest order whose invoice has failed. */
 const handlersSql = `
 SELECT (SELECT count(*)::integer FROM deliveries.deliveries
          WHERE channel = 'handlers' AND lane = 'rush' AND status = 'pending') AS batches,
+       (SELECT max(name) FROM deliveries.delivery_subjects WHERE name BETWEEN 'rush_0' AND 'rush_9') AS "lastRush",
        (SELECT min((e.payload->>'number')::integer) FROM deliveries.deliveries d JOIN deliveries.events e ON e.id = d.event_id
          WHERE d.channel = 'handlers' AND d.lane = 'invoice' AND d.status = 'failed') AS complaint`;

@@ -14,6 +14,7 @@ function renderLiveParts({
   receivers,
   rush,
   unplaced,
+  lastRush,
   complaint,
   databaseUrl,
 }: ShopState): Record<string, Html> {
@@ -24,6 +25,7 @@ function renderLiveParts({
       <button formaction="/shop/orders">Place one order</button>
       ${outageButton('Hooli', receivers)} ${outageButton('Acme', receivers)}
       <a class="button" href="/admin/deliveries">Open the dashboard</a>
+      ${lastRush !== undefined && html`<a class="button" href="/admin/deliveries/search?q=${lastRush}">Follow the rush</a>`}
       <a class="button" href="/shop/exports">Export the orders</a>
       <a class="button" href="/account">Try an account</a>
     `,

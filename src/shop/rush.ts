@@ -6,8 +6,8 @@ import { randomOrder } from './random-order';
 import { ShopSettings } from './settings';
 import { ShopSetup } from './shop-setup';
 
-/** A part of a rush: orders that share a transaction. */
-const rushOrdered = deliveryEvent<{ orders: number }>('rush_ordered');
+/** A part of a rush: orders that share a transaction. The rush is its subject, and the second one of each order. */
+const rushOrdered = deliveryEvent<{ orders: number; rush: string }>('rush_ordered', { subject: ({ rush }) => rush });
 
 /** Places many orders through the queue, so that a restart or a crash loses none and repeats none. */
 @Injectable()
@@ -22,14 +22,15 @@ export class Rush {
   /** Records an event for each batch of a rush. */
   async start(tx: EntityManager): Promise<void> {
     const { rush, batchSize } = this.settings.load;
-    const events = Array.from({ length: rush / batchSize }, () => rushOrdered({ orders: batchSize }));
+    const batch = { orders: batchSize, rush: `rush_${Date.now()}` };
+    const events = Array.from({ length: rush / batchSize }, () => rushOrdered(batch));
     await this.recorder.record(tx, events);
   }
 
   /** Places the orders of a batch, without payments. They commit together with the delivery's success. */
   @DeliveryHandler(rushOrdered, { name: 'rush', transactional: true, concurrency: 2, sendTimeout: '2m' })
-  async place({ orders }: PayloadOf<typeof rushOrdered>): Promise<void> {
+  async place({ orders, rush }: PayloadOf<typeof rushOrdered>): Promise<void> {
     const customers = await this.setup.ensureReady();
-    await this.orders.place(Array.from({ length: orders }, () => randomOrder(customers)));
+    await this.orders.place(Array.from({ length: orders }, () => ({ ...randomOrder(customers), rush })));
   }
 }

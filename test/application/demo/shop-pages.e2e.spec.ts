@@ -441,6 +441,12 @@ describeInBrowser('a visitor of the shop', () => {
     await until('the rush has ended', async () => (await count(waitingBatches)) === 0, 90_000);
     expect(await count('orders')).toBe(ordersBefore + 100);
     await page.goto('/');
+    const story = (await page.getByRole('link', { name: 'Follow the rush' }).getAttribute('href'))!;
+    const subject = story.split('=')[1]!;
+    expect(await shop.operations.count({ subject, handler: 'invoice' })).toMatchObject({ count: 100 });
+    await page.goto(story);
+    expect(await textOf()).toMatch(/Deliveries of the events with this subject: [\d,]+ pending, [\d,]+ succeeded/);
+    await page.goto('/');
     const seen = {
       hasComplaint: (await textOf()).includes('A customer writes'),
       buttons: await page.getByRole('button', { name: /Hooli|Acme/ }).allTextContents(),
