@@ -34,6 +34,10 @@ export interface Jobs {
   move(job: Job): Promise<void>;
   /** Adds a job, and waits for its end. Resolves with `rejected` if that wait throws, and otherwise with the status. */
   addAndWait(job: Job): Promise<string>;
+  /** Counts the jobs that wait, have succeeded and have failed. */
+  counts(): Promise<number[]>;
+  /** Takes the jobs that are due out of the queue, and resolves when that is done. */
+  empty(): Promise<void>;
   /** Starts one more worker. Until the first, jobs only wait. */
   startWorker(): Promise<void>;
   /** Resolves when no job waits or runs. */

@@ -85,6 +85,8 @@ export async function onBullMq(
         () => 'rejected',
       );
     },
+    counts: async () => Object.values(await queue.getJobCounts('wait', 'completed', 'failed')).slice(0, 3),
+    empty: () => queue.drain(),
     async startWorker() {
       const worker = keep(new Worker<Job>(name, processor, { ...settings.worker, connection }));
       worker.on('failed', (job) => void (job?.finishedOn && jobs.givenUp.push(job.data.n)));

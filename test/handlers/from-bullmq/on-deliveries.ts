@@ -69,6 +69,15 @@ export async function onDeliveries(
         () => 'rejected',
       );
     },
+    async counts() {
+      const statuses = ['pending', 'succeeded', 'failed'] as const;
+      const counts = await Promise.all(statuses.map((status) => api.operations.count({ handler: 'job', status })));
+      return counts.map(({ count }) => count);
+    },
+    async empty() {
+      await api.operations.begin('cancel', { handler: 'job', state: 'due' }, { actor: 'test', startIn: 0 });
+      await fixture.ended();
+    },
     startWorker: async () => void (await fixture.start(handlers)),
     idle: async () => void (await fixture.ended()),
     pass: async (ms) => void (await api.module.get(DeliveriesTester).drain({ until: ms })),

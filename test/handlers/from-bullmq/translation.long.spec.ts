@@ -97,6 +97,32 @@ const rows: Record<string, Row> = {
     },
     same: [1, 2, 3],
   },
+  'getJobCounts is count': {
+    bullMq: {},
+    here: {},
+    async program(jobs) {
+      jobs.process = ({ n }, run) => n === 3 && run.giveUp();
+      await jobs.addAll(numbered(3));
+      const before = await jobs.counts();
+      await work(jobs);
+      return [before, await jobs.counts()];
+    },
+    same: [
+      [3, 0, 0],
+      [0, 2, 1],
+    ],
+  },
+  'drain is a cancel, whose deliveries stay stored': {
+    bullMq: {},
+    here: {},
+    async program(jobs) {
+      await jobs.addAll(numbered(3));
+      await jobs.empty();
+      await jobs.add({ n: 4 });
+      return { runs: await work(jobs), stored: (await jobs.stored()).length };
+    },
+    differs: { bullMq: { runs: [4], stored: 1 }, here: { runs: [4], stored: 4 } },
+  },
   'only record follows a rollback': {
     bullMq: {},
     here: {},
