@@ -48,10 +48,12 @@ it.each([
   const { module, recorder } = await fixture.startAt(url, [invoice], { migrate: false });
   const operations = module.get(DeliveryOperations);
 
-  const { eventId } = await recorder.emit(orderPaid({ orderId: '1' }));
+  const { eventId } = await recorder.emit(orderPaid({ orderId: '1' }, { subject: ['order:1', 'store:2'] }));
   expect(await recorder.emit(orderPaid({ orderId: '1' }))).toMatchObject({ deliveries: [{ state: 'duplicate' }] });
   expect(await operations.waitFor(eventId, 'invoice', { timeout: '1m' })).toMatchObject({ status: 'succeeded' });
   expect((await operations.story(eventId)).entries).toHaveLength(1);
+  expect(await operations.story('store:2')).toMatchObject({ counts: { succeeded: 1 } });
+  expect((await operations.list({ subject: 'store:2' })).deliveries).toHaveLength(1);
   expect(await recorder.transaction((tx) => operations.purge(tx, 'handlers', { recipient: { id: 1 } }))).toBe(1);
   expect(await database.query('DELETE FROM deliveries.events RETURNING id')).toHaveLength(2);
 });

@@ -83,6 +83,21 @@ describe('an email with about', () => {
     expect(await storyOf(operations, 'KEPT')).toEqual(['email-queue failed', 'lost succeeded']);
   });
 
+  it('is selected by each subject of a list, all of which are forgotten with its address', async () => {
+    const { recorder, emails, operations } = app(refuse);
+    const about = [1, 2, 3, 4, 5].map((n) => `ERASED ${n}`);
+    await emails.sendMail(reset, { about, group: 'ERASED 1' });
+    await fixture.reach(1);
+
+    for (const subject of about) {
+      expect((await operations.list({ subject })).deliveries).toMatchObject([{ subject: 'ERASED 1' }]);
+      expect(await storyOf(operations, subject)).toEqual(['email-queue failed', 'lost succeeded']);
+    }
+    await recorder.transaction((tx) => emails.forget(tx, ada));
+
+    expect(await database.query('SELECT name FROM deliveries.delivery_subjects')).toEqual([]);
+  });
+
   it('leaves the story with its delivery, and can still be forgotten', async () => {
     const { recorder, emails, operations } = app();
     await emails.sendMail(reset, { about: 'ERASED' });

@@ -74,6 +74,12 @@ export function testClients(clients: Clients): void {
       expect(await stored()).toEqual(['a', 'b', 'c']);
     });
 
+    it('stores several subjects of an event', async () => {
+      const subjects = [`${name} ?`, `${name} "$1"`];
+      await client.transaction((tx) => app.recorder.record(tx, { ...written('a'), subject: subjects }));
+      for (const subject of subjects) expect(await app.operations.count({ subject })).toMatchObject({ count: 1 });
+    });
+
     it('wakes the workers after the commit, without polls', async () => {
       const text = `${name} wakes`;
       await client.transaction((tx) => record(tx, text));
