@@ -19,6 +19,8 @@ export interface Plan {
   readonly durationMs: number;
   /** Ends the run with the traffic, instead of waiting until all jobs have ended. */
   readonly leavesBacklog?: boolean;
+  /** Gives each event several subjects, and checks their counts at the end. Releases up to 2.0.0 refuse them. */
+  readonly hasSubjects?: boolean;
   /** The least time that a message to or from PostgreSQL takes. Default: 0.1. */
   readonly latencyMs?: number;
   /** The probability that a listener misses a notification. */

@@ -34,7 +34,7 @@ export function randomPlan(seed: number): Plan {
   const random = new Random(`${seed} tenant rates`);
   const lanes = plan.lanes.map((lane) => withTenantRate(random, lane.jobsPerCall ? { ...lane, batchRetries } : lane));
   const keysRandom = new Random(`${seed} dedupe keys`);
-  return { ...plan, lanes: lanes.map((lane) => withDedupeKeys(keysRandom, lane)) };
+  return { ...plan, hasSubjects: seed % 2 === 0, lanes: lanes.map((lane) => withDedupeKeys(keysRandom, lane)) };
 }
 
 /** Gives dedupe keys to a third of the handlers that can have them. */

@@ -7,6 +7,7 @@ import { type Report, reportLane } from '../report';
 import { answerWebhooks } from './receivers';
 import { Stage, type StageSettings } from './stage';
 import { takeStep } from './steps';
+import { checkSubjects } from './subjects';
 import { createEndpoint, scheduleTraffic } from './traffic';
 
 /** How long a run waits for its jobs after the traffic, if none of them runs or starts. */
@@ -63,7 +64,7 @@ export async function play(
     counts[label] = (counts[label] ?? 0) + 1;
   }
   return {
-    violations: judge.violations,
+    violations: [...judge.violations, ...(plan.hasSubjects ? await checkSubjects(stage) : [])],
     lanes: Object.fromEntries(ledger.lanes.map((lane) => [lane.name, reportLane(lane, ledger.jobs, world.now)])),
     starts: stage.starts,
     results: results.filter((result) => result !== undefined),

@@ -3,10 +3,11 @@ import { Webhooks } from 'nest-deliveries/webhooks';
 import { DataSource } from 'typeorm';
 import { world } from '../driver/world';
 import type { Job, Lane } from '../judge/ledger';
-import type { Burst, LanePlan } from '../plan';
+import type { Burst, LanePlan, Plan } from '../plan';
 import { Random } from '../../../support/random';
 import { eventOf, type Payload } from './application';
 import type { RunningProcess, Script, Stage } from './stage';
+import { subjectsOf } from './subjects';
 
 /** Creates the lane's webhook endpoint, if it is one. */
 export async function createEndpoint(stage: Stage, { name, customer, perSecond, keys }: LanePlan): Promise<void> {
@@ -48,7 +49,7 @@ async function record(stage: Stage, lane: Lane, burst: Burst, random: Random): P
   const payloads = jobs.map(({ id, key, dedupeKey, tenant, priority }) => ({ id, key, dedupeKey, tenant, priority }));
   let areDuplicates: readonly boolean[];
   try {
-    areDuplicates = await world.runIn(process, () => write(process, lane.plan, payloads));
+    areDuplicates = await world.runIn(process, () => write(process, stage.plan, lane.plan, payloads));
   } catch (error) {
     // A process that shuts down refuses to record.
     if (process.isUp) {
@@ -62,7 +63,12 @@ async function record(stage: Stage, lane: Lane, burst: Burst, random: Random): P
 }
 
 /** Records jobs, and returns for each whether it is a duplicate. */
-async function write({ app }: RunningProcess, lane: LanePlan, payloads: readonly Payload[]): Promise<boolean[]> {
+async function write(
+  { app }: RunningProcess,
+  { hasSubjects }: Plan,
+  lane: LanePlan,
+  payloads: readonly Payload[],
+): Promise<boolean[]> {
   const { customer: tenant, name: type } = lane;
   if (tenant) {
     const messages = payloads.map(({ id, key }) => ({ tenant, type, subject: key, data: { id } }));
@@ -70,7 +76,7 @@ async function write({ app }: RunningProcess, lane: LanePlan, payloads: readonly
     return payloads.map(() => false);
   }
   const recorder = app.get(DeliveryRecorder);
-  const events = payloads.map((payload) => eventOf(lane)(payload));
+  const events = payloads.map((payload) => eventOf(lane)(payload, hasSubjects ? { subject: subjectsOf(payload) } : {}));
   const emitAndWait = async () => {
     const results = await recorder.emit(events);
     await world.sleep(3);
