@@ -146,6 +146,9 @@ const routes = (id: string): [method: string, path: string, body?: object][] => 
   ['POST', 'unsubscribe', { handler: 'crm' }],
   ['GET', 'schedules'],
   ['POST', 'run-now', { handler: 'report' }],
+  ['GET', 'event-schedules'],
+  ['POST', 'run-schedule', { event: 'report_due', key: '42' }],
+  ['POST', 'unschedule', { event: 'report_due', key: '42' }],
   ['GET', 'replays'],
   ['GET', 'replays/preview?handler=crm'],
   ['GET', `replays/${id}`],
@@ -197,8 +200,8 @@ describe.each(platforms)('on %s', (platform) => {
       const { status, headers } = await ask(`${base}/${path}`, body ? post(body) : { method });
       expect([path, status, headers.get('cache-control'), headers.get('x-content-type-options')]).toEqual([
         path,
-        // There is no handler, and no operation or replay with the id of a delivery.
-        /^(operations\/|replays\/|unsubscribe|run-now)/.test(path) ? 400 : 200,
+        // There is no handler or schedule, and no operation or replay with the id of a delivery.
+        /^(operations\/|replays\/|unsubscribe|run-|unschedule)/.test(path) ? 400 : 200,
         'no-store',
         'nosniff',
       ]);

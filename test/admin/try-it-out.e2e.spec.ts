@@ -1,6 +1,6 @@
 // Calls the admin API and the JSON API of webhooks as their OpenAPI document describes them.
 import { DocumentBuilder, type OpenAPIObject, SwaggerModule } from '@nestjs/swagger';
-import { deliveryEvent, scheduled } from 'nest-deliveries';
+import { deliveryEvent, DeliveryRecorder, scheduled } from 'nest-deliveries';
 import { handlerOf } from '../support/handlers/handlers';
 import { record } from '../support/fixture';
 import {
@@ -57,10 +57,18 @@ async function sendReceipt(): Promise<string> {
   });
 }
 
+/** Makes the schedule that the examples name. */
+async function scheduleReport(): Promise<void> {
+  const recorder = stage.app.get(DeliveryRecorder);
+  const reportDue = deliveryEvent<{ at: string }>('report_due');
+  await recorder.transaction((tx) => recorder.schedule(tx, reportDue, { key: '42', every: '1d' }));
+}
+
 /** The ids of things that are in the right state for the operation. */
 async function idsFor({ path }: Operation): Promise<Record<string, string>> {
   const { failing, message, operation, failed } = stage.ids;
   if (path.includes('/operations/')) return { id: operation };
+  if (path.endsWith('schedule')) await scheduleReport();
   if (path.includes('/replays')) await sendReceipt();
   if (!path.includes('/replays/{id}')) return { id: failed, endpoint: failing, message };
   const replay = await stage.operations.replay({ handler: 'send-receipt', again: true }, { actor: 'anna' });

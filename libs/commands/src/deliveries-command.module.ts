@@ -17,6 +17,7 @@ import { FailuresCommand } from './commands/failures.command';
 import { ActivityCommand } from './commands/activity.command';
 import { LogCommand } from './commands/log.command';
 import { SchedulesCommand } from './commands/schedules.command';
+import { EventSchedulesCommand, RunScheduleCommand, UnscheduleCommand } from './commands/event-schedules.command';
 import { RunNowCommand } from './commands/run-now.command';
 import { SearchCommand } from './commands/search.command';
 import { StoryCommand } from './commands/story.command';
@@ -60,6 +61,9 @@ export const commands: readonly Type<DeliveriesCommand>[] = [
   UnsubscribeCommand,
   SchedulesCommand,
   RunNowCommand,
+  EventSchedulesCommand,
+  RunScheduleCommand,
+  UnscheduleCommand,
   LogCommand,
   PauseCommand,
   ResumeCommand,

@@ -138,7 +138,15 @@ export type {
 
 // Schedules
 export type { ScheduledEvent, ScheduleOptions } from '../../queue/src';
-export type { ExtraRun, ScheduleView } from '../../operations/src';
+export type {
+  EventScheduleFilter,
+  EventSchedulePage,
+  EventScheduleTarget,
+  EventScheduleView,
+  ExtraRun,
+  ExtraTick,
+  ScheduleView,
+} from '../../operations/src';
 
 // Replays and subscriptions
 export type {

@@ -61,6 +61,13 @@ import { ProgressReader } from './reading/progress/progress-reader';
 import type { Replay, ReplayOptions, ReplayPreview, ReplayRequest } from './changing/replay/replay';
 import { Replays } from './changing/background/replays';
 import type { ExtraRun, ScheduleView } from './reading/schedule/schedule';
+import type {
+  EventScheduleFilter,
+  EventSchedulePage,
+  EventScheduleTarget,
+  ExtraTick,
+} from './reading/schedule/event-schedule';
+import { EventSchedules } from './changing/immediate/event-schedules';
 import { Schedules } from './changing/immediate/schedules';
 import { Stories } from './reading/story/stories';
 import type { Story } from './reading/story/story';
@@ -116,6 +123,7 @@ export class DeliveryOperations {
     private readonly waits: Waits,
     private readonly handlerList: HandlerList,
     private readonly progress: ProgressReader,
+    private readonly eventScheduleList: EventSchedules,
   ) {
     const { schema } = queue;
     this.purgeStatement = purge(schema);
@@ -386,6 +394,34 @@ export class DeliveryOperations {
    */
   runNow(handler: string, options: { readonly actor: string; readonly channel?: string }): Promise<ExtraRun> {
     return this.invalidateCacheAfter(this.scheduleList.runNow(handler, options));
+  }
+
+  /**
+   * Lists the schedules of `recorder.schedule` page by page, in the order of their event types and keys.
+   *
+   * @throws InvalidRequestError
+   */
+  eventSchedules(filter: EventScheduleFilter = {}): Promise<EventSchedulePage> {
+    return this.eventScheduleList.list(filter);
+  }
+
+  /**
+   * Asks for an extra tick of a schedule of `recorder.schedule`, with the current time as `at`. A worker records it
+   * after its next poll, and the schedule stays as it is.
+   *
+   * @throws InvalidRequestError if there is no such schedule
+   */
+  runEventSchedule(target: EventScheduleTarget, options: { readonly actor: string }): Promise<ExtraTick> {
+    return this.invalidateCacheAfter(this.eventScheduleList.runNow(target, options));
+  }
+
+  /**
+   * Removes a schedule of `recorder.schedule`, with an audit entry. Applications use `recorder.unschedule`.
+   *
+   * @throws InvalidRequestError if there is no such schedule
+   */
+  removeEventSchedule(target: EventScheduleTarget, options: { readonly actor: string }): Promise<EventScheduleTarget> {
+    return this.invalidateCacheAfter(this.eventScheduleList.remove(target, options));
   }
 
   /**

@@ -158,4 +158,11 @@ export { operationsProviders } from './providers';
 export { DeliveryDrainer, type DrainerOptions, type DrainerReport } from './delivery-drainer';
 
 keepNames(module.exports as object);
+export type {
+  EventScheduleFilter,
+  EventSchedulePage,
+  EventScheduleTarget,
+  EventScheduleView,
+  ExtraTick,
+} from './reading/schedule/event-schedule';
 export type { ExtraRun, ScheduleView } from './reading/schedule/schedule';

@@ -26,6 +26,7 @@ import { ProgressReader } from './reading/progress/progress-reader';
 import { ReplayPlanner } from './changing/replay/replay-planner';
 import { ReplaySteps } from './changing/replay/replay-steps';
 import { Replays } from './changing/background/replays';
+import { EventSchedules } from './changing/immediate/event-schedules';
 import { Schedules } from './changing/immediate/schedules';
 import { QueueWatch } from './judging/situation/facts/queue-watch';
 import { ReceiverList } from './judging/overview/receiver-list';
@@ -75,6 +76,7 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     ReplaySteps,
     Replays,
     Schedules,
+    EventSchedules,
     Pauses,
     QueueState,
     ReceiverNames,

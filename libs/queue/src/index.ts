@@ -348,7 +348,7 @@ export {
   runsSchedule,
   tickType,
 } from './upkeep/schedule/schedule.sql';
-export { readEventScheduleId } from './recording/schedule/read-schedule';
+export { intervalText, readEventScheduleId } from './recording/schedule/read-schedule';
 export type { ScheduledEvent, ScheduleOptions } from './recording/schedule/schedule-options';
 export { Ticker } from './upkeep/schedule/ticker';
 

@@ -14,7 +14,10 @@ import {
   type ChannelState,
   type Chart,
   type DeliveryPage,
+  type EventSchedulePage,
+  type EventScheduleTarget,
   type ExtraRun,
+  type ExtraTick,
   type FailureGroup,
   type HandlerView,
   type Operation,
@@ -59,9 +62,7 @@ export class DeliveriesAdminController {
   })
   async list(@Req() request: RouteRequest): Promise<DeliveryPage> {
     const filter = await this.requireAllowedConditions(readQuery(request.query), request);
-    if (optionalFlag(filter.payloads, 'payloads') && !(await this.operators.canSeePayload(request))) {
-      throw new ForbiddenException('You may not see payloads. Leave out `payloads`.');
-    }
+    await this.requireAllowedPayloads(filter, request);
     return this.operations.list(filter);
   }
 
@@ -290,6 +291,46 @@ export class DeliveriesAdminController {
     return this.operations.runNow(handler as never, { actor: await this.operators.requireActor(request), channel });
   }
 
+  @Get('event-schedules')
+  @documented('Lists the schedules that the application has made at run time', {
+    returns: 'EventSchedulePageModel',
+    queries: [
+      { name: 'event', description: 'The type of their event' },
+      { name: 'key' },
+      ...pageQueries,
+      { name: 'payloads', enum: ['true', 'false'], description: 'Adds the payloads, if you may see them' },
+    ],
+  })
+  async eventSchedules(@Req() request: RouteRequest): Promise<EventSchedulePage> {
+    const filter = readQuery(request.query);
+    await this.requireAllowedPayloads(filter, request);
+    return this.operations.eventSchedules(filter);
+  }
+
+  @Post('run-schedule')
+  @HttpCode(200)
+  @documented('Asks for an extra tick of a schedule from `event-schedules`', {
+    returns: 'ExtraTickModel',
+    body: 'EventScheduleTargetModel',
+    example: { event: 'report_due', key: '42' },
+  })
+  async runSchedule(@Req() request: RouteRequest): Promise<ExtraTick> {
+    const actor = await this.operators.requireActor(request);
+    return this.operations.runEventSchedule(readBody(request.body) as never, { actor });
+  }
+
+  @Post('unschedule')
+  @HttpCode(200)
+  @documented('Removes a schedule from `event-schedules`', {
+    returns: 'EventScheduleTargetModel',
+    body: 'EventScheduleTargetModel',
+    example: { event: 'report_due', key: '42' },
+  })
+  async unschedule(@Req() request: RouteRequest): Promise<EventScheduleTarget> {
+    const actor = await this.operators.requireActor(request);
+    return this.operations.removeEventSchedule(readBody(request.body) as never, { actor });
+  }
+
   @Get('situation')
   @documented('The worst problem, with all others, or that there is none', { returns: 'SituationModel' })
   async situation(@Req() request: RouteRequest): Promise<ExplainedSituation> {
@@ -406,6 +447,13 @@ export class DeliveriesAdminController {
   })
   audit(@Req() request: RouteRequest): Promise<AuditPage> {
     return this.operations.audit(readQuery(request.query));
+  }
+
+  /** @throws ForbiddenException if the filter asks for payloads that the user may not see */
+  private async requireAllowedPayloads({ payloads }: { payloads?: unknown }, request: RouteRequest): Promise<void> {
+    if (optionalFlag(payloads, 'payloads') && !(await this.operators.canSeePayload(request))) {
+      throw new ForbiddenException('You may not see payloads. Leave out `payloads`.');
+    }
   }
 
   /**

@@ -66,7 +66,11 @@ export interface Schemas {
   EmailRecipientsModel: EmailRecipients;
   ErrorModel: ErrorBody;
   EventModel: Operations.EventView;
+  EventScheduleModel: Operations.EventScheduleView;
+  EventSchedulePageModel: Operations.EventSchedulePage;
+  EventScheduleTargetModel: Operations.EventScheduleTarget;
   ExtraRunModel: Operations.ExtraRun;
+  ExtraTickModel: Operations.ExtraTick;
   FailedAttemptsModel: NonNullable<Operations.MessageDelivery['failedAttempts']>;
   FailureGroupModel: Operations.FailureGroup;
   GivenUpModel: Operations.GivenUp;

@@ -221,11 +221,36 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "actor":{"type":"string","nullable":true},
     "occurredAt":{"type":"string","format":"date-time"},
   }},
+  EventScheduleModel: {"type":"object","required":["event","key","cron","timeZone","every","lastAt","nextAt"],"properties":{
+    "event":{"type":"string","description":"The type of its event, such as `report_due`."},
+    "key":{"type":"string"},
+    "cron":{"type":"string","nullable":true},
+    "timeZone":{"type":"string","nullable":true},
+    "every":{"type":"string","nullable":true,"description":"The time between two ticks, such as `15m`."},
+    "lastAt":{"type":"string","format":"date-time","nullable":true,"description":"The planned time of the last recorded tick; null before the first. An extra tick doesn't change it."},
+    "nextAt":{"type":"string","format":"date-time","description":"The time of the next tick. It is in the past while no process records the tick."},
+    "skippedAt":{"type":"string","format":"date-time","description":"The planned time of a tick that was missed by more than `maxAge`. Set until the next one is recorded."},
+    "error":{"type":"string","description":"Why its event can't be recorded. Set until a retry succeeds."},
+    "payload":{"description":"The payload of its ticks, without `at`. Only with `payloads: true`."},
+  }},
+  EventSchedulePageModel: {"type":"object","required":["schedules"],"properties":{
+    "schedules":{"type":"array","items":{"$ref":"EventScheduleModel"}},
+    "next":{"type":"string","description":"The `after` of the next page; undefined on the last one."},
+  }},
+  EventScheduleTargetModel: {"type":"object","required":["event","key"],"properties":{
+    "event":{"type":"string","description":"The type of its event, such as `report_due`."},
+    "key":{"type":"string"},
+  }},
   ExtraRunModel: {"type":"object","required":["channel","handler","deliveryId"],"properties":{
     "channel":{"type":"string"},
     "handler":{"type":"string"},
     "deliveryId":{"type":"string","format":"uuid"},
     "warning":{"type":"string","description":"Why the delivery has to wait: the handler is paused, or no worker runs it."},
+  }},
+  ExtraTickModel: {"type":"object","required":["event","key"],"properties":{
+    "event":{"type":"string","description":"The type of its event, such as `report_due`."},
+    "key":{"type":"string"},
+    "warning":{"type":"string","description":"Why the tick has to wait: no live process runs a handler of the event."},
   }},
   FailedAttemptsModel: {"type":"object","required":["count","lastError","sameError"],"properties":{
     "count":{"type":"number"},

@@ -157,6 +157,19 @@ export class DashboardActions {
         text: [`Queued an extra run. ${warning ?? 'The schedule stays as it is.'}`],
       };
     },
+    'run-schedule': async (form, actor) => {
+      const target = { event: readSingleValue(form, 'event'), key: readSingleValue(form, 'key') };
+      const { warning } = await this.operations.runEventSchedule(target, { actor });
+      return {
+        tone: warning ? 'warn' : 'good',
+        text: [`Queued an extra tick. ${warning ?? 'The schedule stays as it is.'}`],
+      };
+    },
+    unschedule: async (form, actor) => {
+      const target = { event: readSingleValue(form, 'event'), key: readSingleValue(form, 'key') };
+      await this.operations.removeEventSchedule(target, { actor });
+      return { tone: 'good', text: ['Removed the schedule. A tick that was recorded before still runs.'] };
+    },
     stop: async (form, actor) => {
       await this.operations.stop(readSingleValue(form, 'operation'), { actor });
       return undefined;

@@ -8,7 +8,7 @@ import { HandlerPages } from './handler-pages';
 import { HeadersGuard } from './headers.guard';
 import { ReceiverPages } from './receiver-pages';
 import { SignInFilter } from './sign-in';
-import { handlersPath } from './view/links';
+import { handlersPath, schedulesPath } from './view/links';
 
 /** The routes of the dashboard. */
 abstract class DashboardRoutes {
@@ -68,6 +68,11 @@ abstract class DashboardRoutes {
   @GetPage('processes')
   processes(@Req() request: RouteRequest): Promise<Reply> {
     return this.responder.page(request, (view, query) => this.handlerPages.processes(view, query));
+  }
+
+  @GetPage(schedulesPath)
+  schedules(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.handlerPages.schedules(view, query));
   }
 
   @GetPage('replay')

@@ -26,6 +26,7 @@ import { handlerConditions } from './pages/handler-table';
 import { handlersPage } from './pages/handlers-page';
 import { processesPage } from './pages/processes-page';
 import { replayPage } from './pages/replay-page';
+import { schedulesPage } from './pages/schedules-page';
 import { RecentOperations } from './recent-operations';
 import { handlerHref, handlersPath } from './view/links';
 import type { View } from './view/view';
@@ -53,6 +54,8 @@ export function readReplayRequest(form: URLSearchParams, { clock }: View, button
 
 /** Maximum number of deliveries, and of failure groups, on the page of a handler. */
 const maxHandlerPageRows = 10;
+/** Rows on one page of schedules. */
+const schedulesPageSize = 50;
 /** Maximum number of running deliveries that are fetched for a handler's page, to leave rows for ended ones. */
 const maxRunningRows = 5;
 /** The time after a handler's run within which its outcome is usually stored. */
@@ -85,14 +88,23 @@ export class HandlerPages {
   async list(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     const { event, name: typed = '' } = read.fields(query, { event: 'text', name: 'text' });
     const name = cleanPasted(typed) || undefined;
-    const [all, ofEvent, situation] = await Promise.all([
+    const [all, ofEvent, situation, firstSchedule] = await Promise.all([
       this.table.list(),
       this.table.list({ event }),
       this.operations.situation(),
+      this.operations.eventSchedules({ limit: 1 }).catch(ignoreMissingPrivilege),
     ]);
     const handlers = ofEvent.filter((each) => each.name.toLowerCase().includes(name?.toLowerCase() ?? ''));
-    const page = handlersPage(view, { handlers, situation, name, event, events: handledEventTypes(all) });
+    const hasSchedules = Boolean(firstSchedule?.schedules.length);
+    const page = handlersPage(view, { handlers, situation, name, event, events: handledEventTypes(all), hasSchedules });
     return { page: new SlowParts().addTimeoutWarning(page, situation) };
+  }
+
+  /** Renders a page of the schedules that the application has made at run time. */
+  async schedules(view: View, query: URLSearchParams): Promise<DashboardResponse> {
+    const filter = read.fields(query, { event: 'text', key: 'text', after: 'text' });
+    const page = await this.operations.eventSchedules({ ...filter, limit: schedulesPageSize });
+    return { page: schedulesPage(view, page, filter) };
   }
 
   /** Renders the page of the handler that the query names. */

@@ -1,7 +1,7 @@
 import { activeFirst, eventText, type HandlerView, type Situation } from '../../../../operations/src';
 import { card, heading, html, type Html, type HtmlValue } from '../../../../pages/src';
 import { handlerChannels } from '../../../../queue/src';
-import { handlersPath, receiverHref } from '../view/links';
+import { handlersPath, receiverHref, schedulesPath } from '../view/links';
 import { emptyState, link, livePart, type PageContent, type View } from '../view/view';
 import { channelText, bidiIsolated, numberText } from '../view/text';
 import { handlerTable } from './handler-table';
@@ -16,6 +16,8 @@ export interface HandlersFacts {
   readonly event: string | undefined;
   /** The event types of all handlers, which the filter offers. */
   readonly events: readonly string[];
+  /** Whether the application has made schedules at run time. */
+  readonly hasSchedules: boolean;
 }
 
 /** Maximum number of rows in the card of handlers that other pages show. */
@@ -50,7 +52,10 @@ export function handlersPage(view: View, facts: HandlersFacts): PageContent {
     main: html`${heading({
       title: bidiIsolated(title),
       details: [handlers.length > 0 && 'Those in trouble come first, then the active ones. Open one for its details.'],
-      actions: !isEmpty && handlerFilterForm(view, facts),
+      actions: (!isEmpty || facts.hasSchedules) && [
+        facts.hasSchedules && html`<a class="button" href="${view.root}${schedulesPath}">Schedules</a>`,
+        handlerFilterForm(view, facts),
+      ],
     })}
     ${livePart('handler-table', isEmpty ? firstHandlerCard : handlerListCard(view, facts))}`,
   };

@@ -173,6 +173,10 @@ function describeSingleEntry(
     return describeHandlerEntry(view, type, Object(payload));
   }
   if (type === 'environment_set') return html`Set the tables to ${Object(payload).environment}`;
+  if (type === 'schedule_run_now' || type === 'schedule_removed') {
+    const { event, key } = payload as { event: string; key: string };
+    return html`${type === 'schedule_removed' ? 'Removed' : 'Ran'} the schedule ${bidiIsolated(`${event} ${key}`)}`;
+  }
   if (type === 'handler_run_now') return link(view, messageHref(deliveryId!), `Ran ${Object(payload).handler} now`);
   // A customer can cancel a message only by skipping it.
   const actionText =

@@ -59,6 +59,9 @@ export function receiverHref({ channel, lane }: Pick<Receiver, 'channel' | 'lane
 /** The path of the page with the table of all handlers. */
 export const handlersPath = 'handlers';
 
+/** The path of the page that lists the schedules of `recorder.schedule`. */
+export const schedulesPath = 'schedules';
+
 type Handler = Pick<Receiver, 'channel' | 'name'>;
 
 export const handlerHref = ({ channel, name }: Handler): string =>

@@ -98,7 +98,7 @@ export interface AuditFilter {
   /**
    * `delivery_retried`, `delivery_cancelled`, `delivery_sent_now`, `deliveries_abandoned`, `channel_paused`,
    * `channel_resumed`, `channel_deleted`, `events_replayed`, `replay_stopped`, `handler_run_now`,
-   * `handler_unsubscribed` or `environment_set`.
+   * `handler_unsubscribed`, `schedule_run_now`, `schedule_removed` or `environment_set`.
    */
   readonly type?: string;
   /** Page size, 1 to 1,000. Default: 100. */

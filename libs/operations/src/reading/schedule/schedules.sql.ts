@@ -108,3 +108,15 @@ SELECT s.channel, s.name AS handler, s.application, s.next_at AS since, ${isSche
    AND NOT ${isRemoved(schema)}
    AND NOT ${isOff(schema)}
  ORDER BY s.next_at, s.name`;
+
+/** An event type with a schedule of `recorder.schedule` that is due or failing, from `event_schedule_troubles`. */
+export interface ScheduleTrouble {
+  readonly event: string;
+  /** For how long its first schedule has been due. */
+  readonly overdueMs: number;
+  /** For how many of its schedules the event can't be recorded. */
+  readonly failing: number;
+  /** For how long the first of them has failed. */
+  readonly failingMs: number | null;
+  readonly error: string | null;
+}

@@ -31,7 +31,7 @@ import {
 } from '../../../../../queue/src';
 import { minuteMs, secondMs } from '../../../../../utils/src';
 import { readPauses } from '../../../reading/channels/pause-list';
-import { overdueTicksSql } from '../../../reading/schedule/schedules.sql';
+import { overdueTicksSql, type ScheduleTrouble } from '../../../reading/schedule/schedules.sql';
 import { earliest } from '../lists';
 import type { ReceiverKey } from '../../../core/receiver';
 import { manyReceivers, minBacklog } from '../thresholds';
@@ -170,7 +170,8 @@ export class FactsReading {
         facts.waiting = await readWaitingWork(run, schema, facts, this.backlogs);
       }),
       this.check('overdue ticks', async (run) => {
-        const { hasDueTicks, mayReadProcesses } = this.overview;
+        const { hasDueTicks, mayReadProcesses, scheduleTroubles } = this.overview;
+        facts.scheduleTroubles = scheduleTroubles;
         if (hasDueTicks && mayReadProcesses) facts.overdueTicks = await run(overdueTicksSql(schema));
       }),
       this.check('stopped workers', (run) => this.readOverdue(run)),
@@ -455,6 +456,7 @@ interface OverviewRow {
   readonly hasPauses: boolean;
   readonly hasFailing: boolean;
   readonly hasDueTicks: boolean;
+  readonly scheduleTroubles: readonly ScheduleTrouble[];
   readonly mayReadProcesses: boolean;
   readonly mayReadSenders: boolean;
 }

@@ -80,6 +80,7 @@ SELECT c.*,
        EXISTS (${pausesSql(schema)}) OR EXISTS (${selfPausesSql(schema)}) AS "hasPauses",
        EXISTS (SELECT FROM ${schema}.delivery_receivers r WHERE r.failing_since IS NOT NULL) AS "hasFailing",
        ${hasDueTicks(schema)} AS "hasDueTicks",
+       (SELECT ${schema}.event_schedule_troubles()) AS "scheduleTroubles",
        ${mayReadProcesses(schema)} AS "mayReadProcesses",
        ${mayReadSenders('$2')} AS "mayReadSenders"
   FROM backlog

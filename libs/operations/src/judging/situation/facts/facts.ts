@@ -1,7 +1,7 @@
 import type { ErrorCause, HandlerPlan, SenderTrouble } from '../../../../../monitoring/src';
 import type { CurrentObstacle, Mismatch } from '../../../../../queue/src';
 import type { PauseView } from '../../../reading/channels/pause-list';
-import type { OverdueTick } from '../../../reading/schedule/schedules.sql';
+import type { OverdueTick, ScheduleTrouble } from '../../../reading/schedule/schedules.sql';
 import type { NonEmpty } from '../lists';
 import type { EmailsWithLostCopies, UnsentEmails } from '../../../built-in-channels/judging/emails.sql';
 
@@ -316,6 +316,8 @@ export interface Facts {
   readonly replays: readonly ReplayFacts[];
   readonly errorPlaces: readonly ErrorPlaceFacts[];
   readonly overdueTicks: readonly OverdueTick[];
+  /** The event types whose schedules from `recorder.schedule` are due or failing. */
+  readonly scheduleTroubles?: readonly ScheduleTrouble[];
   readonly loops: readonly LoopFacts[];
   /** Whether workers have ended repeatedly, soon after their start and without shutting down. */
   readonly areProcessesDying: boolean;

@@ -15,6 +15,7 @@ import { findPlannedWaits } from './planned-waits';
 import { mismatchFindings, unattendedFindings } from './missing-workers';
 import { worstFirst } from './ranking';
 import { senderFinding } from './senders';
+import { eventScheduleFindings } from './event-schedules';
 import { withOverdueTicks } from './overdue-ticks';
 import { expiredEmailFindings, lostCopyFindings, unansweredFindings } from '../../../built-in-channels/judging/emails';
 
@@ -101,6 +102,7 @@ function findCauses(allFacts: Facts): Finding[] {
     ...unattended,
     ...mismatchFindings(facts),
     ...loopFindings(facts),
+    ...eventScheduleFindings(facts),
     ...unansweredFindings(facts),
     ...storedProblems,
     ...webhookFaults,
