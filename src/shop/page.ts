@@ -27,6 +27,7 @@ function renderLiveParts({
       <a class="button" href="/admin/deliveries">Open the dashboard</a>
       ${lastRush !== undefined && html`<a class="button" href="/admin/deliveries/search?q=${lastRush}">Follow the rush</a>`}
       <a class="button" href="/shop/exports">Export the orders</a>
+      <a class="button" href="/shop/reports">Schedule a report</a>
       <a class="button" href="/account">Try an account</a>
     `,
     unplaced: html`${unplaced > 0 && `${formatCount(unplaced)} wait to be placed`}`,

@@ -29,6 +29,7 @@ import { OrderExport } from './order-export';
 import { PartnerServers } from './partner-servers';
 import { PaymentProvider } from './payment-provider';
 import { Recommendations } from './recommendations';
+import { ReportsController } from './reports.controller';
 import { Rush } from './rush';
 import { SentForms } from './sent-forms';
 import { ShopSettings } from './settings';
@@ -37,6 +38,7 @@ import { ShopController } from './shop.controller';
 import { Shop } from './shop.service';
 import { StoreNotices } from './store-notices';
 import { StoreOutages } from './store-outages';
+import { StoreReports } from './store-reports';
 import { StoreServers } from './store-servers';
 
 /**
@@ -58,6 +60,7 @@ export class ShopModule {
         OrderController,
         MailboxController,
         ExportController,
+        ReportsController,
         AccountController,
         EmailLinksController,
         InboxPageController,
@@ -78,6 +81,7 @@ export class ShopModule {
         InvoiceApologies,
         DailyReport,
         StoreNotices,
+        StoreReports,
         OrderExport,
         ExportFiles,
         Recommendations,

@@ -6,6 +6,7 @@ import { DataSource } from 'typeorm';
 import { useHandlers } from '../support/handlers/handlers';
 import { hostDatabase, startApp } from '../support/deliveries-app';
 import { isLongRun } from '../support/long-run';
+import { AccountReports } from './schedules/account-reports';
 import { Billing, Shops } from './schedules/billing';
 import { playThreeDays, runReportNow } from './schedules/calls';
 import { Carts, Database } from './schedules/carts';
@@ -47,6 +48,17 @@ describe.each(['TypeORM', 'pg'])('with %s', (client) => {
     const { schedules, deliveryId } = await runReportNow(deliveries.operations);
     expect(await deliveries.drain()).toMatchObject([{ delivery: { id: deliveryId }, outcome: 'succeeded' }]);
     expect(await deliveries.operations.schedules()).toEqual(schedules);
+  });
+
+  test('an account gets its report at the time that it has chosen, until it stops that', async () => {
+    const { app, deliveries } = await start(AccountReports);
+    const reports = app.get(AccountReports);
+    await expect(reports.choose('ada', '0 8 * * 1', 'Tokyo')).rejects.toThrow('timeZone "Tokyo" is unknown');
+    await reports.choose('ada', '30 9 * * *', 'Asia/Tokyo');
+    await deliveries.drain({ until: '2d' });
+    await reports.stop('ada');
+    await deliveries.drain({ until: '2d' });
+    expect(reports.sent).toEqual(['ada 00:30', 'ada 00:30']);
   });
 
   test('the moved method deletes old carts, and usage is metered for each hour', async () => {

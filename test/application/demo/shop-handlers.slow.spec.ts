@@ -7,6 +7,8 @@ import { messageKinds } from '../../../src/mail/message-kinds';
 import { Notifier } from '../../../src/notifications/notifier';
 import { orderPlaced } from '../../../src/orders/order-placed';
 import { DailyReport } from '../../../src/shop/daily-report';
+import { ReportsController } from '../../../src/shop/reports.controller';
+import { StoreReports } from '../../../src/shop/store-reports';
 import { ExportFiles } from '../../../src/shop/export-files';
 import { InvoiceApologies } from '../../../src/shop/invoice-apologies';
 import { Invoices } from '../../../src/shop/invoices';
@@ -63,6 +65,27 @@ it('emails the orders of the last day on request, and once a day', async () => {
 
   await tester.drain({ until: '25h' });
   expect(sink.arrivals[1]!.text).toMatch(/the day that ended on .* 06:00/);
+});
+
+it("emails a store's report at the time that its owner has chosen, until they stop it", async () => {
+  const { module, tester, sink, accountId } = await start(StoreReports);
+  const page = new ReportsController(module.get(StoreReports));
+  await expect(page.change('acme', { time: '25:00', timeZone: 'UTC' })).rejects.toThrow('The time must be');
+  await expect(page.change('acme', { time: '07:05', timeZone: 'Tokyo' })).rejects.toThrow('The time zone must be');
+  await expect(page.change('nobody', { time: '07:05', timeZone: 'UTC' })).rejects.toThrow('no such store');
+  await page.change('acme', { time: '07:05', timeZone: 'asia/tokyo' });
+  expect(await page.show()).toMatch(/is due on .* 07:05.*value="07:05".*value="Asia\/Tokyo"/s);
+  await fixture.database.query(
+    `INSERT INTO orders (account_id, item, store) SELECT $1, 'a lamp', unnest(ARRAY['acme', 'acme', 'hooli'])`,
+    [accountId],
+  );
+
+  await tester.drain({ until: '1d' });
+  await page.change('acme', { stop: 'true' });
+  await tester.drain({ until: '1d' });
+  expect(sink.at('acme@stores.example').map(({ text }) => text)).toEqual([
+    expect.stringMatching(/the day that ended on .* 07:05.*Orders: 2/s),
+  ]);
 });
 
 it('stops an export when it is cancelled, and writes no further order', async () => {

@@ -3,6 +3,7 @@ import { asApplication } from '../../support/handlers/named-applications';
 import { handlerOf } from '../../support/handlers/handlers';
 import { commandsOn } from '../../support/operators/commands-on';
 import { startDashboardApp } from '../../support/operators/dashboard-app';
+import { ServedPage } from '../../support/operators/served-page';
 import { by, daily, tick, useSchedules } from './support';
 
 const reportDue = deliveryEvent<{ accountId: string; at: string }>('report_due');
@@ -103,10 +104,8 @@ it('offers schedules in the API and the dashboard, to those who may see or chang
   const { tester } = await startWithSchedules();
   const { url } = fixture.keep(await startDashboardApp(fixture.database.url));
   const call = async (user: string, path: string, body?: object) => {
-    const isForm = body instanceof URLSearchParams;
-    const headers = { cookie: `operator=${user}`, ...(body && !isForm && { 'content-type': 'application/json' }) };
-    const post = body && { method: 'POST', body: isForm ? body : JSON.stringify(body) };
-    const answer = await fetch(url + path, { headers, redirect: 'manual', ...post });
+    const headers = { cookie: `operator=${user}`, 'content-type': 'application/json' };
+    const answer = await fetch(url + path, { headers, ...(body && { method: 'POST', body: JSON.stringify(body) }) });
     return { status: answer.status, text: await answer.text() };
   };
   const grace = { event: 'report_due', key: 'grace' };
@@ -119,22 +118,20 @@ it('offers schedules in the API and the dashboard, to those who may see or chang
     expect(await call('ada', path, { ...grace, key: '7' })).toMatchObject({ status: 200 });
   }
 
-  expect((await call('guest', 'handlers')).text).toMatch(/href="[./]*schedules">Schedules/);
-  const { text: forGuest } = await call('guest', 'schedules?event=&key=');
-  expect(forGuest).toMatch(/&lt;b&gt;.*grace.*every 20h/s);
-  expect(forGuest).not.toContain('Run now');
-  expect((await call('guest', 'schedules?key=nobody')).text).toContain('No schedule matches');
+  const list = await (await ServedPage.open(`${url}handlers`, 'operator=guest')).follow(/^Schedules$/);
+  expect(list.rows('Schedules')).toEqual([
+    expect.stringContaining(`${hostileKey} report_due ${daily()} UTC`),
+    expect.stringMatching(/^broken report_due/),
+    expect.stringMatching(/^grace report_due/),
+    expect.stringMatching(/^7 sync_due every 20h/),
+  ]);
+  expect(list.html).not.toMatch(/Run now|<b>"ada"/);
+  expect((await ServedPage.open(`${url}schedules?event=&key=nobody`)).text).toContain('No schedule matches');
 
-  /** Sends a form of the page that shows only Grace's schedule. */
-  async function submit(action: string): Promise<number> {
-    const { text } = await call('ada', 'schedules?key=grace');
-    const form = new RegExp(`action="[./]*${action}">(.*?)</form>`, 's').exec(text)![1]!;
-    const fields = [...form.matchAll(/name="(\w+)"\s+value="([^"]*)"/g)].map(([, name, value]) => [name!, value!]);
-    return (await call('ada', action, new URLSearchParams(fields))).status;
-  }
-  expect(await submit('run-schedule')).toBe(303);
+  const afterRun = await (await ServedPage.open(`${url}schedules?event=report_due`)).click('Run now');
+  expect(afterRun.notice).toContain('Queued an extra tick');
   await tester.drain();
-  expect(runs).toEqual(['grace']);
-  expect(await submit('unschedule')).toBe(303);
-  expect((await call('guest', 'log')).text).toMatch(/Removed the schedule.*report_due grace.*Ran the schedule/s);
+  expect(runs).toEqual([hostileKey]);
+  expect((await afterRun.click('Remove this schedule')).rows('Schedules')).toHaveLength(2);
+  expect((await ServedPage.open(`${url}log`)).text).toMatch(/Removed the schedule.*"ada".*Ran the schedule/s);
 });
