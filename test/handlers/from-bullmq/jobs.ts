@@ -38,6 +38,9 @@ export interface Jobs {
   counts(): Promise<number[]>;
   /** Takes the jobs that are due out of the queue, and resolves when that is done. */
   empty(): Promise<void>;
+  /** Runs a job at this interval from now on, and replaces the schedule with the same key. */
+  schedule(job: Job, everyMs: number): Promise<void>;
+  unschedule(key: string): Promise<void>;
   /** Starts one more worker. Until the first, jobs only wait. */
   startWorker(): Promise<void>;
   /** Resolves when no job waits or runs. */

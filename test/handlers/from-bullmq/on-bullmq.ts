@@ -87,6 +87,8 @@ export async function onBullMq(
     },
     counts: async () => Object.values(await queue.getJobCounts('wait', 'completed', 'failed')).slice(0, 3),
     empty: () => queue.drain(),
+    schedule: async (data, every) => void (await queue.upsertJobScheduler(data.key!, { every }, { data })),
+    unschedule: async (key) => void (await queue.removeJobScheduler(key)),
     async startWorker() {
       const worker = keep(new Worker<Job>(name, processor, { ...settings.worker, connection }));
       worker.on('failed', (job) => void (job?.finishedOn && jobs.givenUp.push(job.data.n)));

@@ -19,6 +19,7 @@ export interface HandlerSettings extends Partial<DeliveryHandlerOptions<Job>> {
 }
 
 const asked = deliveryEvent<Job>('asked');
+const due = deliveryEvent<{ n: number; at: string }>('due');
 
 /** Starts an application that only records, and returns its queue. The fixture closes it after the test. */
 export async function onDeliveries(
@@ -41,6 +42,7 @@ export async function onDeliveries(
     ? [handlerOf<any>(scheduled(schedule), { name: 'job', ...options }, handle)]
     : [
         handlerOf(asked, { name: 'job', ...options }, handle),
+        handlerOf(due, { name: 'due' }, ({ n }) => void jobs.runs.push(n)),
         handlerOf(gaveUp(asked, 'job'), { name: 'job-failed' }, noteFailure),
       ];
   // The testing kit starts no workers, and has the simulated clock.
@@ -78,6 +80,11 @@ export async function onDeliveries(
       await api.operations.begin('cancel', { handler: 'job', state: 'due' }, { actor: 'test', startIn: 0 });
       await fixture.ended();
     },
+    async schedule({ n, key }, every) {
+      const times = { key: key!, every, minInterval: '1s', payload: { n } } as const;
+      await api.recorder.transaction((tx) => api.recorder.schedule(tx, due, times));
+    },
+    unschedule: async (key) => void (await api.recorder.transaction((tx) => api.recorder.unschedule(tx, due, key))),
     startWorker: async () => void (await fixture.start(handlers)),
     idle: async () => void (await fixture.ended()),
     pass: async (ms) => void (await api.module.get(DeliveriesTester).drain({ until: ms })),

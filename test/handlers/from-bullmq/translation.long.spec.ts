@@ -371,6 +371,34 @@ const rows: Record<string, Row> = {
     },
     differs: { bullMq: 0, here: 1 },
   },
+  'upsertJobScheduler at run time is schedule, and removeJobScheduler is unschedule': {
+    bullMq: {},
+    here: {},
+    async program(jobs) {
+      await jobs.startWorker();
+      for (const n of [1, 2]) {
+        await jobs.schedule({ n, key: 'a' }, 1_000);
+        await until('the job has run twice', () => jobs.runs.filter((each) => each === n).length >= 2);
+      }
+      await jobs.unschedule('a');
+      await jobs.idle();
+      const before = jobs.runs.length;
+      await sleep(2_500);
+      return { replaced: !jobs.runs.slice(-2).includes(1), runsAfterRemoval: jobs.runs.length - before };
+    },
+    same: { replaced: true, runsAfterRemoval: 0 },
+  },
+  'the first run of every comes one interval after the call': {
+    bullMq: {},
+    here: {},
+    async program(jobs) {
+      await jobs.startWorker();
+      await jobs.schedule({ n: 1, key: 'a' }, hourMs);
+      await sleep(2_000);
+      return jobs.runs;
+    },
+    differs: { bullMq: [1], here: [] },
+  },
   'upsertJobScheduler is scheduled': {
     bullMq: { schedule: '*/2 * * * * *' },
     here: { schedule: '*/2 * * * * *' },

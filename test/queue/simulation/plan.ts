@@ -9,6 +9,8 @@ export interface Plan {
   readonly slots?: number;
   /** The slots of the channel of webhook endpoints in each worker. Default: 100. */
   readonly endpointSlots?: number;
+  /** Lets three schedules of `recorder.schedule` tick beside the traffic. */
+  readonly hasSchedules?: boolean;
   /** The option `handlerTransactions`. Default: 5. */
   readonly transactions?: number;
   /** Gives the applications a `handlers.around` that runs the jobs of each account one after the other. */

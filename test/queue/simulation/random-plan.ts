@@ -29,7 +29,7 @@ const endpointFeatures: readonly Partial<LanePlan>[] = [
 
 /** The plan of a seed. In two of three, the handlers with batches have `batchRetries`. */
 export function randomPlan(seed: number): Plan {
-  const plan = randomPlanWithBatches(seed);
+  const plan = { ...randomPlanWithBatches(seed), hasSchedules: seed % 4 === 1 };
   const batchRetries = seed % 3 > 0;
   const random = new Random(`${seed} tenant rates`);
   const lanes = plan.lanes.map((lane) => withTenantRate(random, lane.jobsPerCall ? { ...lane, batchRetries } : lane));

@@ -14,6 +14,7 @@ import { eventType, WebhookKeyring, WebhooksModule } from 'nest-deliveries/webho
 import { sharedKeys } from '../../../support/releases/shared-keys';
 import type { Server } from '../driver/server';
 import { defaults, type LanePlan, type Plan } from '../plan';
+import { scheduleHandlers } from './schedules';
 
 /** What a job's event or message carries. */
 export interface Payload {
@@ -67,7 +68,7 @@ export function startApplication(settings: ApplicationSettings): Promise<INestAp
       DeliveriesModule.forRoot({ ...moduleOptionsOf(settings), ...settings.moduleOptions }),
       ...(endpoints.length > 0 ? [webhooksModuleOf(endpoints, settings)] : []),
     ],
-    providers: handlers.map((lane) => handlerOf(lane, settings)),
+    providers: [...handlers.map((lane) => handlerOf(lane, settings)), ...scheduleHandlers(plan)],
   })
   class AppModule {}
 

@@ -5,6 +5,7 @@ import type { Plan } from '../plan';
 import { Random } from '../../../support/random';
 import { type Report, reportLane } from '../report';
 import { answerWebhooks } from './receivers';
+import { beginSchedules } from './schedules';
 import { Stage, type StageSettings } from './stage';
 import { takeStep } from './steps';
 import { checkSubjects } from './subjects';
@@ -29,6 +30,7 @@ export async function play(
   const { ledger, judge } = stage;
   answerWebhooks((id) => stage.runJob(id));
   await setUp(stage);
+  const checkSchedules = await beginSchedules(stage);
 
   stage.beganAt = world.now;
   const errors: unknown[] = [];
@@ -64,7 +66,11 @@ export async function play(
     counts[label] = (counts[label] ?? 0) + 1;
   }
   return {
-    violations: [...judge.violations, ...(plan.hasSubjects ? await checkSubjects(stage) : [])],
+    violations: [
+      ...judge.violations,
+      ...(plan.hasSubjects ? await checkSubjects(stage) : []),
+      ...(await checkSchedules()),
+    ],
     lanes: Object.fromEntries(ledger.lanes.map((lane) => [lane.name, reportLane(lane, ledger.jobs, world.now)])),
     starts: stage.starts,
     results: results.filter((result) => result !== undefined),

@@ -74,7 +74,7 @@ export const failingReceiversHref = (channel: string | null): string =>
 
 /** Whether a form may redirect to this address: it must be a page of the dashboard, encoded as a header needs it. */
 export const isReturnAddress = (address: string): boolean =>
-  /^(now|handlers?|messages|failures|receivers?|replay|log|search)([/?][!-~]*)?$/.test(address);
+  /^(now|handlers?|messages|failures|receivers?|replay|schedules|log|search)([/?][!-~]*)?$/.test(address);
 
 /**
  * Returns the address of a form that a confirmation page may follow. The flag is no field of the form, because an older
