@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { DeliveryHandlers } from '../../handlers/src';
+import { queuedEmailHandler } from '../../queue/src';
 import { emailHandlerKind } from './channel/email-handler.decorator';
 import { EmailHandlersChannel, emailHandlersOptions } from './channel/email-handlers.channel';
 import { EmailSender } from './channel/email-sender';
@@ -7,6 +8,7 @@ import { emailOptionDefaults, type ResolvedEmailOptions } from './email.options'
 import { Transports } from './transports/transports';
 import type { Queue } from './queue-providers';
 import { EmailQueue } from './queue/email-queue';
+import { emailClaimReads } from './queue/email-store';
 import { setUpQueue } from './queue/set-up-queue';
 import { RecipientTracker } from './recipients/recipient-tracker';
 import { optionsToken, pausedChannelsToken, queueToken } from './tokens';
@@ -30,7 +32,10 @@ export class EmailHandlersSetup {
       if (options.channels === emailOptionDefaults.channels && !others.includes('email')) paused.length = 0;
       if (!paused.includes(emailHandlersOptions.name)) paused.push(emailHandlersOptions.name);
       const runner = queue.handlers.runner('Email');
-      const instance = new EmailHandlersChannel(handlers, sender, runner, recipients);
+      // Only a process that sends queued emails needs the right to read them, which its start checks.
+      const sendsQueued = handlers.some(({ name, lane }) => name === queuedEmailHandler && !lane.isOff);
+      const reads = sendsQueued ? emailClaimReads : undefined;
+      const instance = new EmailHandlersChannel(handlers, sender, runner, recipients, reads);
       return { options: emailHandlersOptions, instance };
     };
     queue.handlers.serve(emailHandlerKind, channelFor, queued?.handler);

@@ -21,20 +21,11 @@ import {
   rulesByHandler,
   type Source,
 } from '../../../handlers/src';
-import {
-  emailHandlersChannel,
-  nameDeliveries,
-  noteReceipt,
-  noteThrown,
-  queuedEmailHandler,
-  tuning,
-  type Tuning,
-} from '../../../queue/src';
+import { emailHandlersChannel, nameDeliveries, noteReceipt, noteThrown, tuning, type Tuning } from '../../../queue/src';
 import { emailChannel } from './email-channel';
 import { type EmailResult, type EmailSender, loadAndSend } from './email-sender';
 import { receiptOf } from '../answers/receipts';
 import { expiryOfEmail, skipIfExpired } from './expiry';
-import { emailClaimReads } from '../queue/email-store';
 import type { RecipientTracker } from '../recipients/recipient-tracker';
 
 /** The options of the channel that runs `@EmailHandler` methods. */
@@ -56,6 +47,7 @@ export class EmailHandlersChannel implements ChannelHandler {
     private readonly sender: EmailSender,
     private readonly runner: HandlerRunner,
     private readonly recipients: RecipientTracker,
+    reads?: Tuning['reads'],
   ) {
     for (const handler of handlers) rejectUnsupportedOptions(handler);
     this.subscriptions = handlers.flatMap((handler) => handler.sources.map((source) => [handler, source] as const));
@@ -69,10 +61,7 @@ export class EmailHandlersChannel implements ChannelHandler {
       // Alerts rely on that to report a relay that was never configured.
       countsCancelled: true,
       expiryOf: expiryOfEmail,
-      // Only a process that sends queued emails needs the right to read them, which its start checks.
-      reads: handlers.some(({ name, lane }) => name === queuedEmailHandler && !lane.isOff)
-        ? emailClaimReads
-        : undefined,
+      reads,
     };
     nameDeliveries(this, { namesOf: (draft) => handlerNames(emailHandlersChannel, draft) });
   }

@@ -1,7 +1,7 @@
 import type { PlaceInQueue } from '../../../queue/src';
 import { minuteMs } from '../../../utils/src';
 import { RoundRobinWaiters } from './round-robin-waiters';
-import type { SharedSlots } from './shared-slots';
+import type { ChannelSlots, SharedSlots } from './shared-slots';
 
 /**
  * Further emails with attachments wait while this many bytes are being sent. Sharing CPU and bandwidth could make all
@@ -24,12 +24,11 @@ interface SlotWaiter extends PlaceInQueue {
 }
 
 /** A semaphore that limits the emails, and the bytes of attachments, that a channel sends at once to one transport. */
-export class SendSlots {
+export class SendSlots implements ChannelSlots {
   /** The duration of the slowest recent send, in ms. It decays by 10 % with each faster send. */
   slowestSendMs = 0;
-  private slotsInUse = 0;
-  /** How many slots are taken by emails that have outlasted the time limit of their attempt. */
-  private overdueCount = 0;
+  inUse = 0;
+  overdueCount = 0;
   /** The total size of the attachments that are being sent. */
   private bytesInFlight = 0;
   /** When the last postponed large email is due again, by `performance.now()`. */
@@ -39,11 +38,6 @@ export class SendSlots {
 
   constructor(private readonly shared: SharedSlots) {
     shared.members.push(this);
-  }
-
-  /** How many slots the channel occupies. */
-  get inUse(): number {
-    return this.slotsInUse;
   }
 
   /** Whether overdue emails occupy every slot that the channel may use, so that waiting for one is pointless. */
@@ -100,12 +94,11 @@ export class SendSlots {
    */
   release(bytes: number, hasSucceeded = false): void {
     if (hasSucceeded) this.shared.missingAnswers.clear();
-    this.slotsInUse -= 1;
+    this.inUse -= 1;
     this.bytesInFlight -= bytes;
     this.shared.admitWaiters();
   }
 
-  /** Takes a slot for the next waiting email that fits, and returns whether there was one. */
   admitNext(): boolean {
     const waiter = this.waiters.takeNext(({ bytes }) => this.tryAcquire(bytes));
     waiter?.admit();
@@ -127,7 +120,7 @@ export class SendSlots {
   private tryAcquire(bytes: number): boolean {
     if (!this.shared.hasRoomFor(this, (member) => member.inUse)) return false;
     if (bytes > 0 && this.bytesInFlight >= maxBytesInFlight) return false;
-    this.slotsInUse += 1;
+    this.inUse += 1;
     this.bytesInFlight += bytes;
     return true;
   }

@@ -1,4 +1,11 @@
-import type { SendSlots } from './send-slots';
+/** The part of a transport's slots that one channel occupies. */
+export interface ChannelSlots {
+  readonly inUse: number;
+  /** How many of those are taken by emails that have outlasted the time limit of their attempt. */
+  readonly overdueCount: number;
+  /** Takes a slot for the next waiting email that fits, and returns whether there was one. */
+  admitNext(): boolean;
+}
 
 /**
  * The send slots of one transport, which its channels share. The last free slot is kept for the channels that have
@@ -6,7 +13,7 @@ import type { SendSlots } from './send-slots';
  */
 export class SharedSlots {
   /** The slots of each channel that has sent through the transport. */
-  readonly members: SendSlots[] = [];
+  readonly members: ChannelSlots[] = [];
   /** The answers that didn't arrive within `answerTimeout`. The transport may still have those emails. */
   readonly missingAnswers = new Set<Promise<unknown>>();
 
@@ -17,7 +24,7 @@ export class SharedSlots {
   ) {}
 
   /** Whether a channel may take a further slot, if each channel occupies as many as `countOf` returns. */
-  hasRoomFor(member: SendSlots, countOf: (member: SendSlots) => number): boolean {
+  hasRoomFor(member: ChannelSlots, countOf: (member: ChannelSlots) => number): boolean {
     const counts = this.members.map(countOf).filter((count) => count > 0);
     // One slot always remains, to find out if the transport works again.
     const usable = Math.max(1, this.capacity - this.missingAnswers.size);
