@@ -53,6 +53,12 @@ it.each(firstInCi([2, 1], 1))('new jobs don’t pass the backlog of their tenant
   expect(jobs.slice(10)).toEqual(jobs.slice(10).map((_, index) => 10 + index));
 });
 
+it('a backlog asks for few more permits than it has jobs, although the database is far away', async () => {
+  const lanes = [{ name: 'prices', takesMs: 5, tenants: 2, perSecondPerTenant: 10, bursts: [{ atMs: 0, count: 100 }] }];
+  const { statements } = await play({ workers: 1, durationMs: 500, latencyMs: 8, lanes });
+  expect(statements.deliveries_tenant_permit).toBeLessThan(150);
+});
+
 it('a hold of one tenant delays no other, and a waiting tenant leaves the only slot free', async () => {
   const bursts = [
     { atMs: 0, count: 1, tenant: 0, holds: true },

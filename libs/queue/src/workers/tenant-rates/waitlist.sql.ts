@@ -33,6 +33,12 @@ export const moveBatchSize = 1_000;
  */
 const rightOfWay = `interval '1 s'`;
 
+/**
+ * How long after their estimated turn the entries behind the front are due. Claims that are under way join ahead of
+ * them, and late starts add up. Without a margin, each entry would come too early, and cost a claim and a second join.
+ */
+const estimateMargin = `interval '5 s'`;
+
 /** How many earlier entries a claim checks for one that it must not pass. */
 const maxCheckedEntries = 100;
 
@@ -170,7 +176,7 @@ WITH
 -- When the first entry should be due, and the time after which the entries behind the front begin.
 times AS MATERIALIZED (
   SELECT first_due,
-         greatest(first_due + ${ms('$frontSize::integer * $intervalMs::float8')}, (
+         greatest(first_due + ${ms('$frontSize::integer * $intervalMs::float8')} + ${estimateMargin}, (
            SELECT w.due_at
              FROM ${schema}.delivery_waitlists w
             WHERE w.rate_key = $rateKey::text
