@@ -10,6 +10,12 @@ export const mutants = [
     changes: [['LIMIT $slots FOR UPDATE SKIP LOCKED', 'LIMIT $slots FOR UPDATE']],
   },
   {
+    rule: 'A call during the rollback of dataSource.transaction stores nothing',
+    file: 'libs/queue/src/database/transaction/late-calls.ts',
+    test: 'test/queue/database/transactions/atomic/data-source.slow.spec.ts',
+    changes: [["=== 'rolled back') return ways.rolledBack();", "=== 'rolled back') break;"]],
+  },
+  {
     rule: 'A savepoint waits for a running sendMail',
     file: 'libs/queue/src/database/transaction/followed-transaction.ts',
     test: 'test/queue/database/transactions/ordinary-code/beside-the-mailer.slow.spec.ts',
