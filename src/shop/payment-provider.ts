@@ -7,7 +7,7 @@ export interface Payment {
   readonly id: string;
   readonly type: 'checkout.session.completed';
   readonly data: {
-    readonly object: { readonly client_reference_id: string; readonly metadata: Required<NewOrder> };
+    readonly object: { readonly client_reference_id: string; readonly metadata: Required<Omit<NewOrder, 'rush'>> };
   };
 }
 
@@ -17,7 +17,7 @@ export class PaymentProvider {
   readonly secret = `whsec_${randomBytes(24).toString('hex')}`;
 
   /** Sends the webhook about a paid order. Resolves when the shop has stored it. */
-  async report(shopUrl: string, order: Required<NewOrder>): Promise<void> {
+  async report(shopUrl: string, order: Required<Omit<NewOrder, 'rush'>>): Promise<void> {
     const payment: Payment = {
       id: `evt_${randomBytes(8).toString('hex')}`,
       type: 'checkout.session.completed',

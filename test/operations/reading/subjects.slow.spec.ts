@@ -4,6 +4,7 @@ import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testi
 import { DeliveryFinder } from '../../../libs/operations/src';
 import { record, useApp } from '../../support/fixture';
 import { handlerOf } from '../../support/handlers/handlers';
+import { runCommand } from '../../support/operators/commands';
 
 interface Transfer {
   readonly person: number;
@@ -181,9 +182,11 @@ describe('a further subject', () => {
     const story = await operations().story('payment:3');
 
     expect(story).toMatchObject({ matched: 'subject', counts: { pending: 1, failed: 1, succeeded: 2, cancelled: 0 } });
-    expect(story.entries.map(({ deliveries, deleted }) => [deliveries[0]?.receiver.name, deleted]).toSorted()).toEqual(
-      ['apology', 'ledger', 'transfer', 'transfer', 'transfer'].map((name) => [name, 0]),
-    );
+    expect(
+      story.entries.map(({ deliveries, deleted }) => `${deliveries[0]?.receiver.name} ${deleted}`).toSorted(),
+    ).toEqual(['apology', 'ledger', 'transfer', 'transfer', 'transfer'].map((name) => `${name} 0`));
+    expect(story.entries[0]).toMatchObject({ subject: 'person:1', furtherSubjects: ['payment:3'] });
+    expect((await runCommand(['story', 'person:2'], database.url)).stdout).toContain('transfer_asked (payment:3)');
     expect(await operations().search('payment:4')).toMatchObject([{ kind: 'message', matched: 'subject' }]);
   });
 

@@ -607,6 +607,7 @@ export const schemas: Readonly<Record<keyof Schemas, Schema>> = {
     "title":{"type":"string","nullable":true,"description":"The type of the event, or the kind of the message."},
     "label":{"type":"string","description":"The group of a queued email, or else the name of its template. Other entries have no label."},
     "subject":{"type":"string","nullable":true,"description":"The first subject that was recorded with this entry, not one inherited from its cause."},
+    "furtherSubjects":{"type":"array","items":{"type":"string"},"description":"The event's subjects after the first. Only set if there are any."},
     "key":{"type":"string","nullable":true,"description":"The sender's id of a received message, or the idempotency key of a published one."},
     "sender":{"type":"string","nullable":true,"description":"The sender of a received message."},
     "causedBy":{"type":"string","nullable":true,"description":"The id of the delivery whose handler recorded or published it."},

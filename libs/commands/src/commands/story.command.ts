@@ -96,7 +96,7 @@ export function deliveryStatusLabel(delivery: MessageDelivery): string {
 
 /** Returns the table rows for one entry of a timeline: its heading, its deliveries, and the counts of further ones. */
 function storyEntryRows(entry: StoryEntry, story: Story): unknown[][] {
-  const { verb, title, origin, note } = entryHeading(entry, story);
+  const { verb, title, origin, notes } = entryHeading(entry, story);
   const unlisted = unlistedDeliveriesText(entry);
   const counts = statusCountLabels(entry).map(({ words }, index) => [
     '',
@@ -118,7 +118,13 @@ function storyEntryRows(entry: StoryEntry, story: Story): unknown[][] {
     firstDeliveryId ?? '',
   ]);
   return [
-    [entry.at, [verb, title, origin, note && `(${note})`].filter(Boolean).join(' '), '', '', ''],
+    [
+      entry.at,
+      [verb, title, origin, notes.length > 0 && `(${notes.join(', ')})`].filter(Boolean).join(' '),
+      '',
+      '',
+      '',
+    ],
     ...deliveries,
     ...repeats,
     ...counts,

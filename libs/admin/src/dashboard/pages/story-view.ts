@@ -62,13 +62,13 @@ export const storyView = (view: View, story: Story, hindrances: Hindrances): Htm
 
 /** Renders one event or message of a story (timeline), with its deliveries. */
 function storyEntryView(view: View, story: Story, entry: StoryEntry, hindrances: Hindrances): Html {
-  const { verb, title, origin, note } = entryHeading(entry, story);
+  const { verb, title, origin, notes } = entryHeading(entry, story);
   const unlisted = unlistedDeliveriesText(entry);
   return html`<li class="step ${latestBadgeStates(entry.deliveries, hindrances)[0]?.tone ?? 'plain'}">
     <div class="what">
       <span>
         ${verb} ${title !== null && html`<b><bdi>${title}</bdi></b>`} ${origin !== null && bidiIsolated(origin)}
-        ${note !== null && html`<small>${link(view, withQuery('search', { q: note }), html`<bdi>${note}</bdi>`)}</small>`}
+        ${notes.map((note) => html`<small>${link(view, withQuery('search', { q: note }), html`<bdi>${note}</bdi>`)}</small> `)}
       </span>
       <small class="dim">${view.clock.timeWithSeconds(entry.at)}</small>
     </div>

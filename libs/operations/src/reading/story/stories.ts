@@ -180,7 +180,7 @@ function selectStoryDeliveries(event: EventRow, { found, causes }: StoryNodes): 
 
 /** Drafts the timeline entry of an event, a received message, or directly enqueued deliveries. */
 function eventDraft(
-  { id, type, at, subject, label, causedBy, received, repeats }: EventRow,
+  { id, type, at, subject, furtherSubjects, label, causedBy, received, repeats }: EventRow,
   deliveryIds: string[],
   omitted: number,
 ): EntryDraft {
@@ -192,6 +192,7 @@ function eventDraft(
     title: received?.kind ?? type,
     ...(label !== null && { label }),
     subject,
+    ...(furtherSubjects !== null && { furtherSubjects }),
     key: received?.id ?? null,
     sender: inboxSenderOf(received?.destination ?? '') ?? null,
     causedBy,

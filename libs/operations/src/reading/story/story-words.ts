@@ -55,16 +55,16 @@ const entryVerbs: Readonly<Record<StoryEntry['kind'], string>> = {
 };
 
 /**
- * Returns the parts of a timeline entry's heading, such as `Recorded`, `order_paid` and `by payments`. `note` is the
- * entry's key or subject, unless the story is named after it.
+ * Returns the parts of a timeline entry's heading, such as `Recorded`, `order_paid` and `by payments`. `notes` are the
+ * entry's key or subjects, except the one that the story is named after.
  */
 export function entryHeading(
-  { kind, title, label, sender, causedBy, key, subject }: StoryEntry,
+  { kind, title, label, sender, causedBy, key, subject, furtherSubjects = [] }: StoryEntry,
   story: Story,
-): { verb: string; title: string | null; origin: string | null; note: string | null } {
+): { verb: string; title: string | null; origin: string | null; notes: string[] } {
   const cause = causedBy === null ? undefined : storyDeliveries(story).find(({ id }) => id === causedBy);
   const by = cause ? causeLabel(cause) : causedBy && 'by a handler';
-  const note = kind === 'received' ? key : subject;
+  const names = [kind === 'received' ? key : subject, ...furtherSubjects].filter((name) => name !== null);
   const action =
     kind === 'recorded' && title === queuedEmailType
       ? { verb: 'Queued', title: label ? `email (${label})` : 'email' }
@@ -72,7 +72,7 @@ export function entryHeading(
   return {
     ...action,
     origin: sender === null ? by : `from ${sender}`,
-    note: note === story.text || isAddressSubject(note ?? '') ? null : note,
+    notes: names.filter((name) => name !== story.text && !isAddressSubject(name)),
   };
 }
 

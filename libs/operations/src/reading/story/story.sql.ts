@@ -83,6 +83,7 @@ export interface EventRow {
   readonly type: string | null;
   readonly at: Date;
   readonly subject: string | null;
+  readonly furtherSubjects: readonly string[] | null;
   readonly label: string | null;
   readonly causedBy: string | null;
   /** The ids of the event's first deliveries. */
@@ -94,7 +95,7 @@ export interface EventRow {
 }
 
 /**
- * Selects the events of a story, with their subject, cause, first deliveries and repeats.
+ * Selects the events of a story, with their subjects, cause, first deliveries and repeats.
  *
  * $1 ids · $2 maximum number of deliveries, and of repeats, of each
  */
@@ -104,6 +105,8 @@ SELECT e.id, nullif(e.type, 'delivery_enqueued') AS type, e.occurred_at AS at,
        coalesce(CASE WHEN e.type = '${queuedEmailType}' THEN e.payload->>'about' END,
                 (SELECT s.name FROM ${schema}.delivery_subjects s
                   WHERE s.event_id = e.id AND s.delivery_id = '${wholeEvent}')) AS subject,
+       (SELECT json_agg(s.name ORDER BY s.delivery_id) FROM ${schema}.delivery_subjects s
+         WHERE s.event_id = e.id AND s.delivery_id > '${wholeEvent}' AND ${isOfWholeEventSql('s')}) AS "furtherSubjects",
        CASE WHEN e.type = '${queuedEmailType}' THEN ${queuedEmailLabelSql('e.payload')} END AS label,
        (SELECT c.cause_delivery_id FROM ${schema}.delivery_causes c WHERE c.event_id = e.id) AS "causedBy",
        (SELECT json_agg(r) FROM (

@@ -40,6 +40,8 @@ export interface StoryEntry {
   readonly label?: string;
   /** The first subject that was recorded with this entry, not one inherited from its cause. */
   readonly subject: string | null;
+  /** The event's subjects after the first. Only set if there are any. */
+  readonly furtherSubjects?: readonly string[];
   /** The sender's id of a received message, or the idempotency key of a published one. */
   readonly key: string | null;
   /** The sender of a received message. */
