@@ -6,7 +6,7 @@ import { probeSchedule } from '../../../../libs/queue/src/workers/limits/probing
 import { SlowStart } from '../../../../libs/queue/src/workers/limits/slow-start';
 import { decideMove } from '../../../../libs/queue/src/upkeep/schedule/decide-move';
 import { decideOff } from '../../../../libs/queue/src/upkeep/schedule/decide-off';
-import type { StoredCursor } from '../../../../libs/queue/src/upkeep/schedule/schedule.sql';
+import type { StoredCursor } from '../../../../libs/queue/src/upkeep/schedule/schedule-rows';
 import { Shutdown } from '../../../../libs/queue/src/workers/send/send';
 import { WorkerSet } from '../../../../libs/queue/src/workers/worker/worker-set';
 

@@ -2,7 +2,7 @@ import { dueTicks } from '../../core/calendar/recurrence';
 import { Schedule } from '../../core/calendar/schedule';
 import { TimeZone } from '../../core/calendar/time-zone';
 import type { OffBy } from '../../channels/registry/known-handlers';
-import type { DatabaseClock, ScheduleCursor, StoredCursor } from './schedule.sql';
+import type { DatabaseClock, ScheduleCursor, StoredCursor } from './schedule-rows';
 
 /** A scheduled handler of this process. */
 export interface LocalSchedule {

@@ -28,7 +28,7 @@
 import { hourMs, secondMs } from '../../../../utils/src';
 import { deploymentOverlapSeconds } from '../../channels/applications/mismatches';
 import type { OffBy } from '../../channels/registry/known-handlers';
-import type { Peer, StoredCursor } from './schedule.sql';
+import type { Peer, StoredCursor } from './schedule-rows';
 
 /** How long old and new processes may run side by side during a deployment, in ms. */
 const deploymentOverlapMs = deploymentOverlapSeconds * secondMs;

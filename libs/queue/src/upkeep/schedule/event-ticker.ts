@@ -17,7 +17,7 @@ import { WorkerDatabase } from '../../database/connections/worker-database';
 import { Queue } from '../../database/queue';
 import { StandaloneCalls } from '../../database/transaction/standalone-calls';
 import { EventWriter } from '../../recording/record/event-writer';
-import { nextEventTicksSql } from './schedule.sql';
+import { nextEventTicksSql } from './event-ticks.sql';
 import type { HandledEvent } from './tick-planner';
 import { maxPortionSize, TickPortions } from './tick-portions';
 

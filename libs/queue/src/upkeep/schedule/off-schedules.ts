@@ -2,15 +2,15 @@ import type { ProcessReports } from '../../channels/applications/process-reports
 import type { WorkerDatabase } from '../../database/connections/worker-database';
 import type { LocalSchedule } from './decide-move';
 import { decideOff } from './decide-off';
+import { peersSql } from './peers.sql';
 import {
   type DatabaseClock,
   scheduleKey,
   type ScheduleMark,
   type ScheduleId,
   type Peer,
-  peersSql,
   type StoredCursor,
-} from './schedule.sql';
+} from './schedule-rows';
 
 /**
  * Finds out whether the schedules that this process has off are off everywhere. Without such a schedule, it sends no

@@ -1,5 +1,5 @@
 import { Loop } from '../../core/process/loop';
-import { scheduleKey, type ScheduleMark, type ScheduleId, type StoredCursor } from './schedule.sql';
+import { scheduleKey, type ScheduleMark, type ScheduleId, type StoredCursor } from './schedule-rows';
 
 /** An attempt that has ended, with the fields that show whether a scheduled handler has succeeded. */
 interface EndedRun {

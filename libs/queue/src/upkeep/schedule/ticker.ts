@@ -33,19 +33,15 @@ import { WakeUps } from '../../database/wake-up/wake-ups';
 import { beginSchedule, decideMove, decideMoveWhileOff, type CursorMove, type LocalSchedule } from './decide-move';
 import { EventTicker } from './event-ticker';
 import { OffSchedules } from './off-schedules';
+import { advanceCursorsSql, clockSql, cursorsSql, declareSchedulesSql, markSchedulesSql } from './cursors.sql';
 import {
-  advanceCursorsSql,
   type DatabaseClock,
-  clockSql,
-  cursorsSql,
-  declareSchedulesSql,
   type ScheduleCursor,
   scheduleKey,
   type ScheduleMark,
-  markSchedulesSql,
   type ScheduleId,
   type StoredCursor,
-} from './schedule.sql';
+} from './schedule-rows';
 import { SkippedTicks } from './skipped-ticks';
 
 /**
