@@ -1,7 +1,10 @@
-// The statements that begin and end the holds of lanes, which `LaneHolds` defines.
+// The statements that begin and end the holds of lanes, which `LaneHolds` defines. `lane-row.sql.ts` explains the
+// columns, such as `turn_at` (the next probe) and `look_at` (the workers' next check).
 import { NamedSql } from '../../database/connections/named-sql';
-import { lanePaused } from './channel-pauses';
-import { holdOfLaneSql, isLongHold, probeCount } from './lane-row.sql';
+import { holdOfLaneSql, probeCount } from './lane-row.sql';
+
+/** SQL condition in `ON CONFLICT`: the stored hold `l` has not ended when the new one begins, which thus extends it. */
+const isStillHeld = 'l.held_until > excluded.held_since';
 
 /**
  * Holds a lane for all processes. The longest request counts, and requests that end within half a second of each other
@@ -12,7 +15,7 @@ import { holdOfLaneSql, isLongHold, probeCount } from './lane-row.sql';
  * been erased. Like {@link endHolds}, it locks one row and commits, so it has no other lock while it waits.
  *
  * `$deliveryId` is the delivery whose attempt asks for the hold, or null. The hold is dropped if the lane was restarted
- * during that attempt.
+ * during that attempt, which a restart marks by setting the delivery's `planned_at` to the present.
  */
 export const holdLaneSql = new NamedSql(
   ['channel', 'lane', 'durationMs', 'firstProbeDelayMs', 'reason', 'deliveryId'],
@@ -29,27 +32,33 @@ ON CONFLICT (channel, lane) DO UPDATE
    SET held_until = excluded.held_until,
        look_at = least(l.look_at, excluded.held_until),
        reason = excluded.reason,
-       held_since = CASE WHEN l.held_until > excluded.held_since THEN l.held_since ELSE excluded.held_since END,
-       turn_at = CASE WHEN l.held_until > excluded.held_since THEN l.turn_at ELSE excluded.turn_at END,
-       ${probeCount} = CASE WHEN l.held_until > excluded.held_since THEN l.${probeCount} ELSE 0 END
+       held_since = CASE WHEN ${isStillHeld} THEN l.held_since ELSE excluded.held_since END,
+       turn_at = CASE WHEN ${isStillHeld} THEN l.turn_at ELSE excluded.turn_at END,
+       ${probeCount} = CASE WHEN ${isStillHeld} THEN l.${probeCount} ELSE 0 END
  WHERE l.held_until < greatest(excluded.held_since, excluded.held_until - interval '0.5 s')
     OR (l.reason = 'timeouts' AND excluded.reason = 'retry_after')`,
 );
+
+/** A fitted hold lasts this many times the age of the outage. */
+const holdGrowthFactor = 4;
+
+/** The next probe of a fitted hold comes after the age of the outage, divided by this. */
+const probeDelayDivisor = 3;
 
 /**
  * Fits a hold whose receiver has named no delay to the age of the outage. The hold grows quickly, because its end
  * releases a burst of requests. The next probe comes much sooner, so that a short outage causes only a short wait.
  *
  * It is separate from {@link holdLaneSql}, which must also work without rights on `delivery_receivers`. It finds the
- * row as {@link endHoldSql} does.
+ * row as {@link endHoldSql} does. `OFFSET 0` keeps the planner from merging the lookup of the receiver into the join.
  */
 export const fitHoldSql = new NamedSql(
   ['channel', 'lane', 'minProbeDelayMs', 'maxHoldMs'],
   (schema) => `
 INSERT INTO ${schema}.delivery_lanes AS l (channel, lane, reason, held_since, held_until, turn_at)
 SELECT h.channel, h.lane, h.reason, h.held_since,
-       now() + least(outage.age * 4, $maxHoldMs::float8 * interval '1 ms'),
-       now() + greatest(outage.age / 3, $minProbeDelayMs::float8 * interval '1 ms')
+       now() + least(outage.age * ${holdGrowthFactor}, $maxHoldMs::float8 * interval '1 ms'),
+       now() + greatest(outage.age / ${probeDelayDivisor}, $minProbeDelayMs::float8 * interval '1 ms')
   FROM (${holdOfLaneSql(schema, '$channel', '$lane')}) h
  CROSS JOIN LATERAL (
     SELECT now() - r.failing_since AS age
@@ -87,30 +96,4 @@ INSERT INTO ${schema}.delivery_lanes AS l (channel, lane, held_since, held_until
 SELECT h.channel, h.lane, now(), now(), now() FROM (${holdOfLaneSql(schema, '$channel', '$lane')}) h
  WHERE $reason::text IS NULL OR h.reason = $reason
 ON CONFLICT (channel, lane) DO UPDATE SET ${holdEndsNow} WHERE $reason::text IS NULL OR l.reason = $reason`,
-);
-
-/**
- * SQL condition: a rate limit has caused the hold `h`, of a lane whose rate has the row `pace`.
- *
- * Such a hold is stored as `postponed`, like the application's own postponements, because processes of the last release
- * report every other reason as a fault. It is short, and ends near the rate's next free permit or earlier. The pauses
- * of a learned rate are not in `next_at`.
- */
-const isRateHoldSql = `h.reason = 'postponed'
-        AND NOT (${isLongHold('h')})
-        AND (h.held_until < pace.next_at + interval '1 s' OR pace.learned IS NOT NULL)`;
-
-/**
- * Returns the time in ms until the first of these lanes may send again, or null if all are paused or held for another
- * reason than their rate. A lane whose hold has just ended may send at once.
- */
-export const rateHoldsSql = new NamedSql(
-  ['channel', 'lanes', 'rateKeys'],
-  (schema) => `
-SELECT min(coalesce(date_part('epoch', h.held_until - now()) * 1000, 0)) AS wait_ms
-  FROM unnest($lanes::text[], $rateKeys::text[]) AS given (lane, rate_key)
-  LEFT JOIN LATERAL (${holdOfLaneSql(schema, '$channel', 'given.lane')}) h ON h.held_until > now()
-  LEFT JOIN LATERAL (SELECT * FROM ${schema}.webhook_paces WHERE id = given.rate_key OFFSET 0) pace ON true
- WHERE NOT ${lanePaused(schema, '$channel', 'given.lane')}
-   AND (h.lane IS NULL OR ${isRateHoldSql})`,
 );

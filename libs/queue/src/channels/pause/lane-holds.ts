@@ -3,7 +3,8 @@ import { Injectable } from '@nestjs/common';
 import { WorkerDatabase } from '../../database/connections/worker-database';
 import { handlersChannel } from '../../core/delivery/handler-rows';
 import { WakeUps } from '../../database/wake-up/wake-ups';
-import { endHoldSql, fitHoldSql, holdLaneSql, rateHoldsSql } from './lane-holds.sql';
+import { endHoldSql, fitHoldSql, holdLaneSql } from './lane-holds.sql';
+import { rateHoldsSql } from './rate-holds.sql';
 
 /** When a channel probes the receivers of its held lanes, and which deliveries it sends despite a hold. */
 export interface Probing {
