@@ -208,18 +208,18 @@ it.each<[keyof typeof clients, string, (client: any) => unknown]>([
 });
 
 describe('Prisma 6 and 7', () => {
-  it('_activeProvider names the database (prisma.ts)', async () => {
+  it('_activeProvider names the database (prisma/adapter.ts)', async () => {
     expect((await open('prisma')).root._activeProvider).toMatch(/^postgres/);
   });
 
-  it('_extensions tells an extended client and its transactions from the plain one (prisma.ts)', async () => {
+  it('_extensions tells an extended client and its transactions from the plain one (prisma/adapter.ts)', async () => {
     const { root } = await open('prisma');
     const extended = root.$extends({ name: 'audit' });
     const mark = await extended.$transaction(async (tx: any) => tx._extensions);
     expect([mark === extended._extensions, mark === root._extensions]).toEqual([true, false]);
   });
 
-  it("an operation's Symbol.toStringTag is PrismaPromise (prisma.ts)", async () => {
+  it("an operation's Symbol.toStringTag is PrismaPromise (prisma/proxies.ts)", async () => {
     expect((await open('prisma')).root.account.findMany()[Symbol.toStringTag]).toBe('PrismaPromise');
   });
 });

@@ -136,7 +136,7 @@ const clientNames =
 
 /** The members of other packages that only one file or folder may use: the private ones, and those that show the client. */
 const membersByOwner: Record<string, readonly string[]> = {
-  'database/clients/prisma.ts': [
+  'database/clients/prisma/': [
     '_engine',
     '_extensions',
     '_activeProvider',

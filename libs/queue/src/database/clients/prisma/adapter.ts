@@ -1,16 +1,7 @@
-import { isError, propertyOf } from '../../core/thrown/thrown';
-import { type ClientAdapter, hasMethod } from './adapter';
-import { resultRows } from './reshaped-results';
-import { type LateWork, type Wait, waitForStatement } from './waiting';
-import {
-  type Call,
-  type Gate,
-  nestingMethods,
-  interceptCalls,
-  wrapProperties,
-  watchedHandle,
-  withWatchedCallback,
-} from './watch';
+import { isError, propertyOf } from '../../../core/thrown/thrown';
+import { type ClientAdapter, hasMethod } from '../adapter';
+import { resultRows } from '../reshaped-results';
+import { waitingCopy, watchedPrisma } from './proxies';
 
 /** The members of a Prisma client or transaction that the adapter uses. */
 interface PrismaClient {
@@ -27,6 +18,7 @@ interface PrismaClient {
   readonly _activeProvider: unknown;
 }
 
+/** Prisma's code for an error of its transaction API, such as a statement in a transaction that has ended. */
 const endedCode = 'P2028';
 /** The running check of each transaction. Concurrent calls share it, or Prisma would batch their checks too. */
 const runningChecks = new WeakMap<PrismaClient, Promise<unknown>>();
@@ -53,11 +45,13 @@ export const prisma: ClientAdapter<PrismaClient> = {
   },
   recognizes: isPrisma,
   open(tx, opening) {
-    if (hasMethod(tx, '$connect')) return undefined;
+    const isRootClient = hasMethod(tx, '$connect');
+    if (isRootClient) return undefined;
     return {
       client: 'prisma',
       connection: tx,
       origin: tx['_engine'],
+      // Prisma hides its connection, so the gate sees only the statements that go through the proxy.
       watch: (gate, handle) => ({ isComplete: false, handle: watchedPrisma(handle, gate) }),
       async query(text, values) {
         const result = await opening.watched.$queryRawUnsafe(text, ...values);
@@ -91,42 +85,4 @@ async function throwIfEnded(tx: PrismaClient): Promise<void> {
   } finally {
     runningChecks.delete(tx);
   }
-}
-
-/**
- * Wraps a Prisma transaction, model or operation in a proxy that passes its statements through the gate. Prisma starts
- * an operation when it is awaited.
- */
-function watchedPrisma(target: any, gate: Pick<Gate, 'send'>): object {
-  const watch = (inner: object): object => watchedPrisma(inner, gate);
-  let started: any;
-  const proxy: object = wrapProperties(target, (value, name) => {
-    if (typeof value === 'object' && (value?.findMany ?? value?.$queryRawUnsafe)) return watch(value);
-    return interceptCalls(value, (args) => {
-      if (['then', 'catch', 'finally'].includes(name)) {
-        started ??= gate.send(() => target.then((result: unknown) => result));
-        return started[name](...args);
-      }
-      if (nestingMethods.includes(name)) return value.apply(target, withWatchedCallback(args, watch));
-      // The methods of extensions run their operations on `this`.
-      const result = value.apply(proxy, args);
-      return result?.[Symbol.toStringTag] === 'PrismaPromise' && !result[watchedHandle] ? watch(result) : result;
-    });
-  });
-  return proxy;
-}
-
-/** Copies a Prisma client for late work. The copy waits for the commit before each operation or transaction. */
-function waitingCopy(root: PrismaClient, late: LateWork): object {
-  const after = (first: Wait): Pick<Gate, 'send'> => ({ send: (run) => first().then(run) });
-  return new Proxy(watchedPrisma(root, after(late.wait)), {
-    get(target, name) {
-      if (name === '$transaction') return (...args: unknown[]) => late.wait().then(() => root.$transaction(...args));
-      if (!/^\$(query|execute)Raw/.test(String(name))) return Reflect.get(target, name);
-      const raw = Reflect.get(root, name) as Call;
-      return interceptCalls(raw, (args) =>
-        watchedPrisma(raw.apply(root, args), after(waitForStatement(args[0].sql ?? args[0], late))),
-      );
-    },
-  });
 }
