@@ -171,14 +171,14 @@ export class QueueSeam {
 
   /**
    * Calls a database function in the caller's transaction, and then runs `work` with its result. See
-   * `CallerTransactions.call`.
+   * `CallerTransactions.joinWithWrite`.
    */
   callInTransaction<T>(
     tx: Transaction,
     first: FunctionCall,
     work: (answer: string, tx: CallerTransaction) => Promise<T>,
   ): Promise<T> {
-    return this.transactions.call(tx, first, work);
+    return this.transactions.joinWithWrite(tx, first, work);
   }
 
   /** Wakes workers after the commit, for deliveries with a lane that a library has inserted with its own SQL. */

@@ -43,3 +43,9 @@ export const isPoolTimeoutError = (error: unknown): boolean =>
 export const hasSqlState = (error: unknown, state: string): boolean =>
   [error, propertyOf(error, 'cause')].some((candidate) => propertyOf(candidate, 'code') === state) ||
   adapters.some(({ errors }) => errors?.hasSqlState?.(error, state));
+
+/** Whether an error is PostgreSQL's "current transaction is aborted" (25P02, `in_failed_sql_transaction`). */
+export const isAbortedError = (error: unknown): boolean => hasSqlState(error, '25P02');
+
+/** Whether an error is a serialization failure (40001) or a deadlock (40P01), after which applications retry. */
+export const isConflictError = (error: unknown): boolean => hasSqlState(error, '40001') || hasSqlState(error, '40P01');

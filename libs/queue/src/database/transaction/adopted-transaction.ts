@@ -2,8 +2,8 @@ import type { TransactionHandle } from '../clients/adapter';
 import type { Fate, OpenWithCallback } from '../clients/application-pool';
 import { openTransaction } from '../clients/registry';
 import { getAsyncValue, withAsyncValue } from '../../core/process/async-values';
+import { isAbortedError, isConflictError } from '../clients/errors';
 import { MisuseWarnings } from './misuse-warnings';
-import { isAbortedError, isConflictError } from './refusals';
 import { Scope } from './scope';
 import { Turns } from './turns';
 

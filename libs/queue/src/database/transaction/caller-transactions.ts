@@ -10,7 +10,6 @@ import { OwnDatabase } from '../connections/own-database';
 import { Queue } from '../queue';
 import { CallerTransaction, type Transaction } from './caller-transaction';
 import {
-  callIn,
   type EntryResult,
   type EntryStatement,
   type EntryValues,
@@ -19,6 +18,7 @@ import {
   plainEntry,
   plainEntrySql,
   shortcutEntry,
+  writeAfterEntering,
 } from './entry-statements';
 import { FollowedTransaction } from './followed-transaction';
 import { GuardedTransaction, unknownOutcomeMessage } from './guarded-transaction';
@@ -33,8 +33,13 @@ import { newToken, spendToken, takeSpentToken } from './tokens';
 type Work<T> = (tx: CallerTransaction, answer?: string | null) => Promise<T>;
 
 /**
- * Lets calls such as `record` enter a transaction of the application, and gives each a {@link CallerTransaction}. On the
- * application's pool, that needs no statement. With any other client, it takes one of `entry-statements.ts`.
+ * Lets calls such as `record` enter a transaction of the application, and gives each a {@link CallerTransaction}. That
+ * object keeps the call's statements from running after the transaction has ended, in one of two ways:
+ *
+ * - A {@link FollowedTransaction} is on the application's pool, whose events report the end. Entering needs no statement.
+ * - A {@link GuardedTransaction} is on any other client. Entering stores a token in the transaction, with one of
+ *   `entry-statements.ts`, and later statements check that token. Entering also compares the transaction's "home",
+ *   which identifies its database and table of deliveries, with the module's.
  */
 @Injectable()
 export class CallerTransactions {
@@ -74,9 +79,13 @@ export class CallerTransactions {
    *
    * @param work gets the result of that write
    */
-  call<T>(tx: Transaction, first: FirstWrite, work: (answer: string, tx: CallerTransaction) => Promise<T>): Promise<T> {
+  joinWithWrite<T>(
+    tx: Transaction,
+    first: FirstWrite,
+    work: (answer: string, tx: CallerTransaction) => Promise<T>,
+  ): Promise<T> {
     const writeThenWork: Work<T> = async (joined, answer) =>
-      work(answer ?? (await (first.of ? callIn(joined, first) : first.runIn(joined))), joined);
+      work(answer ?? (await writeAfterEntering(joined, first)), joined);
     if (tx instanceof CallerTransaction) return writeThenWork(tx);
     return startTrackedCall(tx, () => this.enterAndRun(tx, writeThenWork, first));
   }
@@ -134,6 +143,7 @@ export class CallerTransactions {
     const open = openTransaction(tx);
     const token = newToken();
     const values = { token, home: this.homeDatabase.home ?? null };
+    // A shortcut names a function of the module, and would abort a transaction of another database.
     const shortcut = this.homeDatabase.isKnown(open) ? first?.shortcut : undefined;
     const entry = shortcut ? shortcutEntry(shortcut, values) : this.entryWithoutShortcut(open, values, first);
     const entered = entry.read(await this.sendEntry(open, entry));
@@ -143,6 +153,7 @@ export class CallerTransactions {
     } catch (error) {
       throw this.explainFailure(joined, error);
     } finally {
+      // A shortcut has removed no spent token, so it adds none. Otherwise their list would grow with each call.
       if (!shortcut) spendToken(joined);
     }
   }
@@ -150,7 +161,9 @@ export class CallerTransactions {
   /** Chooses between the two forms that also remove the token of an ended call. */
   private entryWithoutShortcut(open: OpenTransaction, values: EntryValues, first?: FirstWrite): EntryStatement {
     const spentToken = takeSpentToken(open.connection);
-    return first?.of ? functionEntry(first, values, spentToken) : plainEntry(this.plainEntrySql, values, spentToken);
+    return first?.kind === 'function'
+      ? functionEntry(first, values, spentToken)
+      : plainEntry(this.plainEntrySql, values, spentToken);
   }
 
   /**
@@ -179,9 +192,13 @@ export class CallerTransactions {
     token: string,
     { answer, xid, home }: EntryResult,
   ): Promise<CallerTransaction> {
-    if (!xid || !(answer || home)) return refuseResult('an empty row');
-    // A statement that has an answer has compared the homes itself.
-    if (!answer && home && home !== this.homeDatabase.home) await this.homeDatabase.recheck(home);
+    if (!xid) return refuseResult('an empty row');
+    // A statement writes only after it has compared the homes itself. Otherwise, it returns the home that it found.
+    const hasWritten = Boolean(answer);
+    if (!hasWritten) {
+      if (!home) return refuseResult('an empty row');
+      if (home !== this.homeDatabase.home) await this.homeDatabase.recheck(home);
+    }
     this.homeDatabase.remember(open);
     return new GuardedTransaction(tx, open, token, xid, await open.pgClient?.().catch(() => undefined));
   }

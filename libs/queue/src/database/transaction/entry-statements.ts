@@ -20,7 +20,7 @@ export type FirstWrite = FunctionCall | ShortcutCall;
 
 /** A write that has a {@link Shortcut}, and needs a second statement if that could not write. */
 export interface ShortcutCall {
-  readonly of?: undefined;
+  readonly kind: 'shortcut';
   readonly shortcut: Shortcut;
   /** Runs the write in a transaction that has been entered, and returns its answer. */
   runIn(tx: CallerTransaction): Promise<string>;
@@ -28,7 +28,8 @@ export interface ShortcutCall {
 
 /** A call of a database function in the module's schema. */
 export interface FunctionCall {
-  readonly of: GuardedFunction;
+  readonly kind: 'function';
+  readonly function: GuardedFunction;
   /** Returns the function's argument as JSON. */
   argument(): string;
   /** A cheaper `guardedCall` with the same effect. Without a home, it only checks the token. */
@@ -36,15 +37,23 @@ export interface FunctionCall {
 }
 
 /**
+ * Runs a first write that entering has not run, and returns its answer.
+ *
+ * @throws TransactionRequiredError if the transaction or savepoint has ended
+ */
+export const writeAfterEntering = (tx: CallerTransaction, first: FirstWrite): Promise<string> =>
+  first.kind === 'function' ? callIn(tx, first) : first.runIn(tx);
+
+/**
  * Calls a database function in a transaction that has been entered, and returns the function's result.
  *
  * @throws TransactionRequiredError if the transaction or savepoint has ended
  */
 export function callIn(tx: CallerTransaction, call: FunctionCall): Promise<string> {
-  const { of, shortcut } = call;
+  const { shortcut } = call;
   return shortcut
     ? tx.answer(shortcut.statement, [tx.token, null, ...shortcut.values])
-    : tx.answer(of.statement, [tx.token, call.argument()]);
+    : tx.answer(call.function.statement, [tx.token, call.argument()]);
 }
 
 /** What a call learns by entering its transaction. */
@@ -102,7 +111,7 @@ export const functionEntry = (
   { token, home }: EntryValues,
   spentToken: string,
 ): EntryStatement => ({
-  statement: call.of.opening,
+  statement: call.function.opening,
   values: [token, home, call.argument(), spentToken],
   columns: ['answer', 'entered'],
   writes: true,

@@ -1,4 +1,3 @@
-import { hasSqlState } from '../clients/errors';
 import { TransactionRequiredError } from '../../core/errors';
 import { type CallSite, describeCallers, type NamedCall, waysToPassTx } from './misuse-warnings';
 
@@ -103,9 +102,3 @@ export function notStoredError(
     { cause },
   );
 }
-
-/** Whether an error is PostgreSQL's "current transaction is aborted" (25P02, `in_failed_sql_transaction`). */
-export const isAbortedError = (error: unknown): boolean => hasSqlState(error, '25P02');
-
-/** Whether an error is a serialization failure (40001) or a deadlock (40P01), after which applications retry. */
-export const isConflictError = (error: unknown): boolean => hasSqlState(error, '40001') || hasSqlState(error, '40P01');

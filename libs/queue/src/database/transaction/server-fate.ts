@@ -1,11 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { TransactionHandle } from '../clients/adapter';
 import type { Fate } from '../clients/application-pool';
-import { fateInError, isEndedError } from '../clients/errors';
+import { fateInError, isAbortedError, isEndedError } from '../clients/errors';
 import { clientOf, openTransaction } from '../clients/registry';
 import type { OwnDatabase } from '../connections/own-database';
 import { longWaitMs } from './misuse-warnings';
-import { isAbortedError } from './refusals';
 
 /** The first pause between two looks at a transaction whose COMMIT or ROLLBACK is on its way. Each next one doubles. */
 const firstPauseMs = 10;

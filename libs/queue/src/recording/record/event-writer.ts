@@ -155,7 +155,7 @@ export class EventWriter {
     const { schema } = this.queue;
     const shortcut = { statement: insertStatement(schema, insert.call, entering), values: insertValues(insert.call) };
     const runIn = (entered: CallerTransaction): Promise<string> => this.runInsert(entered, insert.call);
-    return this.transactions.call(tx, { shortcut, runIn }, async (answer, entered) => {
+    return this.transactions.joinWithWrite(tx, { kind: 'shortcut', shortcut, runIn }, async (answer, entered) => {
       const written = await this.readAnswer(entered, plan, insert, answer);
       return toResult(await this.announce(entered, plan, written));
     });

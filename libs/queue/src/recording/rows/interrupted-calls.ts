@@ -1,14 +1,13 @@
 import { DeliveriesLogger } from '../../../../options/src';
 import { DeliveriesError, TransactionRequiredError } from '../../core/errors';
 import { propertyOf } from '../../core/thrown/thrown';
-import { fateInError } from '../../database/clients/errors';
+import { fateInError, isAbortedError } from '../../database/clients/errors';
 import { codeOf } from '../../database/connections/connection-errors';
 import type { Queue } from '../../database/queue';
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
 import { unknownOutcomeMessage } from '../../database/transaction/guarded-transaction';
 import { otherDatabaseMessage } from '../../database/transaction/home-database';
 import { describeCallers, type NamedCall } from '../../database/transaction/misuse-warnings';
-import { isAbortedError } from '../../database/transaction/refusals';
 import type { StandaloneCalls } from '../../database/transaction/standalone-calls';
 import type { TransactionFate } from '../../database/transaction/transaction-fate';
 import type { EventRow } from '../record/event-row';

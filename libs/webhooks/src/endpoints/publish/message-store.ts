@@ -202,7 +202,7 @@ export class MessageStore {
     const { list, one } = cause ? this.statementsWithCause : this.plainStatements;
     const argument = (): string => JSON.stringify({ at, event, traceparent, cause, messages: rows });
     const onlyRow = rows.length === 1 ? rows[0] : undefined;
-    if (!onlyRow) return { of: list, argument, messages, event, askedAt };
+    if (!onlyRow) return { kind: 'function', function: list, argument, messages, event, askedAt };
     const { id, tenant, type, key = null, subject = null, body } = onlyRow;
     const values = orderValues(publishOneParameters, {
       at: at?.toString() ?? null,
@@ -217,7 +217,15 @@ export class MessageStore {
       body,
     });
     if (cause) values.push(...storyCall([{ id: event }], [], cause)!.values);
-    return { of: list, argument, shortcut: { statement: one, values }, messages, event, askedAt };
+    return {
+      kind: 'function',
+      function: list,
+      argument,
+      shortcut: { statement: one, values },
+      messages,
+      event,
+      askedAt,
+    };
   }
 
   /** Returns the subscription entries that match an event type, as a PostgreSQL array literal. */
