@@ -7,7 +7,8 @@ import { pendingIndexes } from '../../core/delivery/states.sql';
  */
 
 /**
- * SQL condition: the delivery has a subject key of this lane, as webhooks to an ordered endpoint do.
+ * SQL condition: the delivery has a subject key of this lane, as webhooks to an ordered endpoint do. The range ends at
+ * `0`, because that is the character after `/`.
  *
  * @param lane an SQL expression
  */

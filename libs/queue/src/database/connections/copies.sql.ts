@@ -35,8 +35,8 @@ const isOriginalRow = 'i.written_by::xid = i.xmin';
 
 /**
  * SQL condition: the stored identity `i` was written before its table was created, which only pg_upgrade can cause.
- * This rules out a restore that happens to get the transaction id of the stamp. The catalog row of `ctid` never
- * changes, and its 32-bit xmin gets its epoch from the current snapshot.
+ * This rules out a restore that happens to get the transaction id of the stamp. The catalog row of `ctid` (`attnum` -1)
+ * never changes, and its 32-bit xmin gets its epoch from the current snapshot.
  */
 const isOlderThanTable = `i.written_by::text::bigint < (
   SELECT now.xid - ((now.xid - a.xmin::text::bigint) & 4294967295)

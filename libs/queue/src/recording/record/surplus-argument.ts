@@ -10,7 +10,9 @@ import { jobOptionError } from './job-options';
  * @param call such as `emit(…)`
  */
 export function refuseSurplusArgument(argument: unknown, call: string): Promise<never> | undefined {
-  if (typeof propertyOf(Array.isArray(argument) ? argument[0] : argument, 'type') === 'string') {
+  const firstItem: unknown = Array.isArray(argument) ? argument[0] : argument;
+  const isEvent = typeof propertyOf(firstItem, 'type') === 'string';
+  if (isEvent) {
     return Promise.reject(
       new TypeError('Nothing was recorded. Pass several events as one list: emit([a, b]) or record(tx, [a, b]).'),
     );

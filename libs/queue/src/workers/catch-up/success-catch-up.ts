@@ -4,7 +4,10 @@ import type { LateSuccess } from './catch-up-store';
 import { MovableRetries } from './movable-retries';
 import { Pass } from './pass';
 
-/** Returns the values of the column `tenant` that stand for the tenant of a success. Priorities are stored there too. */
+/**
+ * Returns the values of the column `tenant` that stand for the tenant of a success. A handler without tenants stores
+ * its priority levels in that column, so its success counts for all levels.
+ */
 export function tenantsOf({ channel, lane, tenant }: LateSuccess): string[] {
   const mayHaveLevels = lane !== '' && handlerChannels.includes(channel) && !handlerTenantOf(channel, lane, tenant);
   return mayHaveLevels ? levelsOf(lane) : [tenant];
@@ -50,6 +53,7 @@ export class SuccessCatchUp extends CatchUp {
     this.needsPass = false;
     const { channel, lane, error, at } = this.latest;
     const tenants = tenantsOf(this.latest);
+    // Round 1 takes only the retries that have had no early attempt yet.
     const filter = { channel, lane, since: '-infinity', until: at, round: 1, error, tenants } as const;
     return new Pass(this.parts.store, new MovableRetries(this.parts, filter, this.receiver.maxDelayMs), this.stops);
   }
