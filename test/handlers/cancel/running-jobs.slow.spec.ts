@@ -1,9 +1,11 @@
 // Leases last an hour here, so no renewal can abort a job, and no retry can wait for the end of one.
 import { once } from 'node:events';
 import { deliveryEvent, type DeliveryOperations, type Handling, succeeded } from 'nest-deliveries';
+import { WakeUps } from '../../../libs/queue/src';
 import { Admission } from '../../../libs/queue/src/workers/attempt/admission';
 import { enqueueOne } from '../../support/channels/enqueue';
 import { scriptedChannel } from '../../support/channels/scripted-channel';
+import { watchStatements } from '../../support/database/statements';
 import { rarePolls } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
 import { record } from '../../support/fixture';
@@ -59,7 +61,9 @@ describe('with wake-ups', () => {
     fixture.onCleanup(() => fixture.database.query(`DROP OWNED BY ${role()}; DROP ROLE ${role()}`));
     await fixture.database.query(grantsOf('rights', 'application', role()).join(';'));
     const url = Object.assign(new URL(fixture.database.url), { username: role(), password: 'test' }).href;
-    return fixture.startAt(url, [...handlers, channel.type], { ...longLease, migrate: false });
+    const app = await fixture.startAt(url, [...handlers, channel.type], { ...longLease, migrate: false });
+    await until('it listens', () => app.module.get(WakeUps).state === 'listening');
+    return app;
   });
   const web = fixture.share(async () =>
     fixture.keep(await startDashboardApp(fixture.database.url, { deliveries: { ...rarePolls, workers: 0 } })),
@@ -228,6 +232,23 @@ describe('without wake-ups', () => {
 
   it('a cancel aborts a job of the same process', async () => {
     expect(await abortOf(await cancelledJob(worker().operations))).toMatchObject({ kind: 'claim_lost' });
+  });
+
+  it('the job goes on, and keeps its lease, if PostgreSQL refuses the statements of a cancel', async () => {
+    const refused: string[] = [];
+    const statements = watchStatements(async (_, name) => {
+      if (!['deliveries_revoked', 'deliveries_end_leases'].includes(name)) return;
+      refused.push(name);
+      throw new Error('Refused on purpose.');
+    });
+    fixture.onCleanup(statements.stop);
+    const job = await cancelledJob(worker().operations);
+    await until('the check has failed', () => refused.length === 1);
+    expect(job.handling.signal.aborted).toBe(false);
+
+    job.end();
+    await until('the end of the lease has failed', () => refused.length === 2);
+    expect(await leaseOf(job)).toEqual(expect.any(Date));
   });
 
   it('setOutput aborts the signal before it resolves', async () => {
