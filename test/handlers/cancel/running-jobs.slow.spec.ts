@@ -188,6 +188,7 @@ describe('with wake-ups', () => {
 
   it('a job that is cancelled between its claim and its start is aborted', async () => {
     const admitted = gate();
+    // oxlint-disable-next-line typescript/unbound-method -- called with its object below
     const { admit } = Admission.prototype;
     const admits = jest.spyOn(Admission.prototype, 'admit').mockImplementationOnce(async function (
       this: Admission,

@@ -22,8 +22,8 @@ export function updateLaneHold(
   times: Pick<SendTimes, 'took'> | undefined,
   stopping: boolean,
 ): void {
-  if (delivery.lane === null || settlement.status === 'cancelled' || settlement.attempt?.error === claimLostKind)
-    return;
+  const isCancelled = settlement.status === 'cancelled' || settlement.attempt?.error === claimLostKind;
+  if (delivery.lane === null || isCancelled) return;
   const lane = { channel: channel.name, lane: delivery.lane };
   const succeeded = settlement.status === 'succeeded';
   // A number is the code of a response, which a busy process may just have read late.
