@@ -3,8 +3,10 @@ import { Module } from '@nestjs/common';
 import { LazyModuleLoader } from '@nestjs/core';
 import { deliveryEvent, HandlerDefinitionError } from 'nest-deliveries';
 import { received, WebhookInbox } from 'nest-deliveries/webhooks';
+import type { TestOptions } from '../support/deliveries-app';
 import { handlerOf, orderPaid, useHandlers } from '../support/handlers/handlers';
 import { noWorkers } from '../support/handlers/jobs';
+import { asApplication, subscribe } from '../support/handlers/named-applications';
 import { until } from '../support/until';
 import { startInboxApp } from '../support/webhooks/inbox-app';
 
@@ -59,6 +61,38 @@ describe('a handler in a module of LazyModuleLoader', () => {
     await load(module, Crm);
 
     expect((await recorder.emit(orderPaid({ orderId: '1' }))).deliveries).toHaveLength(1);
+  });
+
+  /** Starts these applications with a handler, and then an API that loads it lazily. The tables remember each name. */
+  async function startBeside(name: string, applications: string[], options: TestOptions) {
+    const event = deliveryEvent(name);
+    const handle = jest.fn();
+    const Handler = handlerOf(event, { name }, handle);
+    for (const application of applications) await asApplication(application, () => fixture.start([Handler], options));
+    const api = await asApplication('api', () => fixture.start([]));
+    await load(api.module, Handler);
+    return { api, handle, emit: () => api.recorder.emit(event()) };
+  }
+
+  it.each([
+    ['has subscribed it', 'subscribed', 'api', subscribe],
+    ['subscribes it at its first event', 'automatic', 'worker', {}],
+  ])('is no mistake if a worker runs it, and %s', async (_, name, worker, options) => {
+    const { api, handle, emit } = await startBeside(name, [worker], options);
+
+    await emit();
+
+    await until('the worker has run it', () => handle.mock.calls.length === 1);
+    expect(JSON.stringify(await api.operations.situation())).not.toContain('loaded after startup');
+  });
+
+  it.each([
+    ['an earlier release has had it, so that the worker does not subscribe it', 'moved', ['worker', 'api'], {}],
+    ["the worker takes no other application's events", 'private', ['worker'], { handlers: { subscribe: false } }],
+  ])('is still refused if %s', async (_, name, applications, options) => {
+    const { emit } = await startBeside(name, applications, options);
+
+    await expect(emit()).rejects.toThrow('was loaded after startup');
   });
 
   it("makes the inbox refuse its sender's messages, instead of ignoring them", async () => {

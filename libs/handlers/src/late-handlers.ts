@@ -6,6 +6,7 @@ import { declaredHandlers, handlerKinds } from './handler.decorator';
 
 /** A handler whose module was loaded after the start. */
 interface LateHandler {
+  readonly channel: string;
   readonly name: string;
   readonly className: string;
   readonly method: string;
@@ -14,8 +15,9 @@ interface LateHandler {
 }
 
 /**
- * Finds the handlers in modules that `LazyModuleLoader` has loaded after the start, and which therefore never run. Nest
- * calls no hook for such a module, so the first chance to refuse one is the recording of its event.
+ * Finds the handlers in modules that `LazyModuleLoader` has loaded after the start, and which therefore never run here.
+ * Nest calls no hook for such a module, so the first chance to refuse one is the recording of its event. A handler that
+ * a worker runs through a subscription misses nothing, so an API may load its module late.
  */
 export class LateHandlers {
   /** The ids of the modules that the start has searched. Undefined until then. */
@@ -53,7 +55,15 @@ export class LateHandlers {
     );
   }
 
-  private all(): readonly LateHandler[] {
+  /** Returns the late handlers, each with the sources that it would miss. */
+  private all(): LateHandler[] {
+    return this.search().flatMap((handler) => {
+      const sources = handler.sources.filter(({ type }) => !this.known.getsEventsElsewhere(handler, type));
+      return sources.length > 0 ? { ...handler, sources } : [];
+    });
+  }
+
+  private search(): readonly LateHandler[] {
     const { modules, searchedModules } = this;
     if (!searchedModules || modules.size === searchedModules.size) return [];
     // Nest adds a module before its providers, so the number of modules doesn't show that the last search still holds.
@@ -75,7 +85,7 @@ export class LateHandlers {
         const { name = '', module } = options ?? {};
         if (module !== this.moduleName || this.known.find(kind.channel, name)) return [];
         const sources = [event].flat().map((source): LateHandler['sources'][number] => Object(source));
-        return { name, className: prototype.constructor.name, method: String(method), sources };
+        return { channel: kind.channel, name, className: prototype.constructor.name, method: String(method), sources };
       });
     });
   }

@@ -10,6 +10,7 @@ import {
   type ReactionTrigger,
   reactionType,
 } from '../../core/delivery/handler-rows';
+import { thisApplication } from '../../core/process/application';
 import { Queue } from '../../database/queue';
 import type { Schedule } from '../../core/calendar/schedule';
 import { type Channel, ChannelRegistry } from './channel-registry';
@@ -92,6 +93,8 @@ export interface StoredHandler {
   /** Whether the trigger `fan_out` runs for the handler even without a subscription. */
   readonly may_have_backlog?: boolean;
   readonly application: string;
+  /** All applications that have ever had the handler. Their events don't make it subscribe. */
+  readonly applications: readonly string[];
   /** Set while the handler is getting the events that it missed before its automatic subscription. */
   readonly backfill?: object | null;
   readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
@@ -124,6 +127,8 @@ type KnownWork = Record<'lanes' | 'others', object>;
 /** The handlers of this process, and those of all applications as of its last report. */
 @Injectable()
 export class KnownHandlers {
+  /** The name under which this application's handlers are stored. */
+  private readonly application = thisApplication().name;
   /** The handlers whose code this process has. */
   private localHandlers: readonly LocalHandler[] = [];
   /** The handlers of all applications, as last read from the database. */
@@ -240,6 +245,20 @@ export class KnownHandlers {
   /** Returns a key for each handler of this event type that this process lacks, and that may subscribe by itself. */
   unsubscribedElsewhere(type: string): readonly string[] {
     return this.unsubscribedByType.get(type) ?? [];
+  }
+
+  /**
+   * Whether a handler gets the events of this type although this process lacks it: it has subscribed, or it will by
+   * itself, because this application has never had it.
+   */
+  getsEventsElsewhere({ channel, name }: Pick<LocalHandler, 'channel' | 'name'>, type: unknown): boolean {
+    return this.storedHandlers.some((stored) => {
+      if (stored.channel !== channel || stored.name !== name || stored.type !== type) return false;
+      return (
+        stored.subscribed ||
+        (stored.settings.subscribe === 'automatic' && !stored.applications.includes(this.application))
+      );
+    });
   }
 
   /** Whether a handler of any application has subscribed to this event type, or runs and decides that itself. */
