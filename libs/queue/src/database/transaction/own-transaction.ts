@@ -15,7 +15,6 @@ export class OwnTransaction extends CallerTransaction {
   /** No fencing token is needed, because the module itself ends this transaction. */
   readonly token = null;
   readonly xid = undefined;
-  override hasOnlyRecords = true;
   /** The callbacks to call once this transaction has committed. */
   readonly afterCommit: (() => void)[] = [];
   private hasEnded = false;
