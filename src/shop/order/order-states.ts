@@ -41,12 +41,15 @@ export class OrderStates {
 
   /** Returns undefined if there is no such order. */
   async read(number: number): Promise<OrderState | undefined> {
+    const subject = orderSubject({ number });
     // The story comes first, so that the points include those that it calls added.
-    const { entries } = await this.operations.story(orderSubject({ number }));
+    const { entries } = await this.operations.story(subject);
     const [order] = await this.dataSource.query<StoredOrder[]>(orderSql, [number]);
     if (!order) return undefined;
     const deliveriesOf = (title: string): MessageDelivery[] =>
-      entries.flatMap((entry) => (entry.title === title ? entry.deliveries.filter(({ isLatest }) => isLatest) : []));
+      entries
+        .filter((entry) => entry.title === title && entry.subject === subject)
+        .flatMap(({ deliveries }) => deliveries.filter(({ isLatest }) => isLatest));
     const placed = deliveriesOf('order_placed');
     const invoice = placed.find(({ receiver }) => receiver.lane === 'invoice');
     const hasInvoice = invoice?.status === 'succeeded' && !invoice.isDeleted;
