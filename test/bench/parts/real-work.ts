@@ -1,5 +1,5 @@
 import { type Part, type RatioOf, type Ratios, ratiosIn, type Run } from '../part';
-import { jobMs, orderingKeys, type RealTurn, type RealWork, relayMs } from '../queue/scenarios/real-work';
+import { jobMs, orderingKeys, type RealTurn, type RealWork, relayMs, shortJobMs } from '../queue/scenarios/real-work';
 import { untuned } from './batches';
 import { networkDelay } from './pooler';
 import { cpuUnits, graphile, type LineOfTurns, measureTurns, notified, shopsOf, total, warmUpOrders } from './shops';
@@ -26,11 +26,11 @@ function linesOf(run: Run, work: Work): LineOfTurns<RealTurn>[] {
   const backlog = {
     what: realBacklog(work),
     units: { rate: '/s', ...costs },
-    turn: { count: 400, isBacklog: true },
+    turn: { count: work === 'short jobs' ? 2_000 : 400, isBacklog: true },
     rounds,
   };
-  // The number of slots matters only in a backlog.
-  return work === defaultJobs ? [backlog] : [atRate, backlog];
+  // The number of slots and the length of the jobs matter only in a backlog.
+  return work === defaultJobs || work === 'short jobs' ? [backlog] : [atRate, backlog];
 }
 
 function realWorkPart(name: string, about: string, work: Work, ratiosOf: (ratio: RatioOf) => Ratios): Part {
@@ -63,6 +63,11 @@ export const realWorkParts: readonly Part[] = [
   realWorkPart('jobs', `Jobs of ${jobMs} ms on average`, 'jobs', (ratio) => ({
     job_delay: ratio(realAtRate('jobs'), 'p50', untuned, 'ours'),
     job_backlog: ratio(realBacklog('jobs'), 'rate', 'ours', untuned),
+    job_backlog_vs_tuned: ratio(realBacklog('jobs'), 'rate', 'ours', graphile),
+    job_backlog_cpu: ratio(realBacklog('jobs'), total, untuned, 'ours'),
+  })),
+  realWorkPart('short-jobs', `Jobs of ${shortJobMs} ms on average`, 'short jobs', (ratio) => ({
+    short_job_backlog: ratio(realBacklog('short jobs'), 'rate', 'ours', untuned),
   })),
   realWorkPart(
     'default-jobs',
@@ -80,6 +85,7 @@ export const realWorkParts: readonly Part[] = [
       ordered_job_call: ratio(realAtRate('ordered jobs'), 'call', untuned, 'ours'),
       ordered_job_delay: ratio(realAtRate('ordered jobs'), 'p50', untuned, 'ours'),
       ordered_job_backlog: ratio(realBacklog('ordered jobs'), 'rate', 'ours', untuned),
+      ordered_job_backlog_vs_tuned: ratio(realBacklog('ordered jobs'), 'rate', 'ours', graphile),
     }),
   ),
 ];

@@ -51,6 +51,8 @@ const realWorkRows = (work: Parameters<typeof realAtRate>[0]): Row[] => [
 
 const defaultJobsRow: Row = { label: 'Default slots: per second', what: realBacklog(defaultJobs), figure: 'rate' };
 
+const shortJobsRow: Row = { label: 'Jobs of 5 to 15 ms: per second', what: realBacklog('short jobs'), figure: 'rate' };
+
 /** The kinds of work, each with its label. */
 const kinds = [
   ['handlers', 'Handler'],
@@ -104,7 +106,7 @@ ${comparison('Emails of 30 kB', realWorkQueues, realWorkRows('emails'), result)}
 All queues send through the same pooled nodemailer, to a relay that takes 50 to 150 ms. Only this package encrypts the stored emails.
 The untuned graphile-worker has its defaults, so it neither locks jobs ahead nor gathers their completions.
 
-${comparison('Jobs of 25 to 75 ms', realWorkQueues, [...realWorkRows('jobs'), defaultJobsRow], result)}
+${comparison('Jobs of 25 to 75 ms', realWorkQueues, [...realWorkRows('jobs'), defaultJobsRow, shortJobsRow], result)}
 
 ${comparison('With 100 ordering keys', realWorkQueues, realWorkRows('ordered jobs'), result)}
 

@@ -2,10 +2,10 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { isMissing } from '../../support/find-program';
-import { newerNode } from './newer-node';
+import { newerNode } from '../../support/newer-node';
 
 // From Node 22 on, `fetch` can't use every dispatcher of the package undici, which shares a global with it.
-const node = newerNode();
+const node = newerNode(22);
 const withNode = isMissing('Node 22 or micromamba', node, "the application's fetch") ? describe.skip : describe;
 
 withNode('the first webhook of a process', () => {

@@ -15,7 +15,7 @@ import type { Setting } from './scenario';
 /** One process with TypeORM stores orders, and sends an email or runs a job for each. The contenders take turns. */
 export interface RealWork {
   readonly kind: 'real work';
-  readonly work: 'emails' | 'jobs' | 'ordered jobs' | 'jobs with default slots';
+  readonly work: 'emails' | 'jobs' | 'short jobs' | 'ordered jobs' | 'jobs with default slots';
   /** These turns are not measured. */
   readonly warmUp: readonly RealTurn[];
   readonly turns: readonly RealTurn[];
@@ -28,6 +28,8 @@ export interface RealTurn extends Turn {
 
 /** The mean time of a job. */
 export const jobMs = 50;
+/** The mean time of a short job. */
+export const shortJobMs = 10;
 /** The mean time that the relay takes to accept an email. */
 export const relayMs = 100;
 export const orderingKeys = 100;
@@ -53,7 +55,7 @@ export async function realWork(
     Reflect.set(relay.transporter, 'sendMail', (mail: Receipt) => times.run(orderOf(mail.to), () => sendMail(mail)));
   }
   const runJob = ({ seq }: { seq: number }): Promise<void> =>
-    times.run(seq, () => sleep(workMs(jobMs, seq)), keyOf?.(seq));
+    times.run(seq, () => sleep(workMs(work === 'short jobs' ? shortJobMs : jobMs, seq)), keyOf?.(seq));
   const client = await openClient('TypeORM', url, clients);
   const statements = await countStatements({ withOrders: true });
   const queue = await contender.realWork!(url, {

@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { findProgram } from '../../support/find-program';
+import { findProgram } from './find-program';
 
-/** The path of Node 22 or newer: this one, or a copy from conda-forge. Undefined if neither is at hand. */
-export function newerNode(): string | undefined {
-  if (Number.parseInt(process.versions.node) >= 22) return process.execPath;
+/** The path of this Node if it is new enough, or else of Node 24 from conda-forge. Undefined if neither is at hand. */
+export function newerNode(minVersion: 22 | 24): string | undefined {
+  if (Number.parseInt(process.versions.node) >= minVersion) return process.execPath;
   const prefix = resolve('.data/node-24');
   const node = join(prefix, 'bin/node');
   if (existsSync(node)) return node;
