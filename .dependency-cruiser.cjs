@@ -141,6 +141,7 @@ module.exports = {
       'claim',
       'fairness',
       'limits',
+      'ahead',
       'tenant-rates',
       'attempt',
       'worker',

@@ -208,7 +208,7 @@ export const mutants = [
     rule: 'A worker claims no more than it can start',
     file: 'libs/queue/src/workers/worker/channel-worker.ts',
     test: 'test/queue/workers/worker/slots.slow.spec.ts',
-    changes: [['this.channel.concurrency - this.slots.size - this.reservedSlots', 'this.channel.concurrency']],
+    changes: [['this.channel.concurrency - this.slots.size', 'this.channel.concurrency']],
   },
   {
     rule: 'A claim that arrives during a shutdown is given back',

@@ -51,6 +51,8 @@ export interface LaneOptions {
   readonly jobsPerCall?: number;
   readonly batchRetries?: boolean;
   readonly sendTimeoutMs?: number;
+  /** Retries with a random backoff instead of a list of delays, without which workers don't claim ahead. */
+  readonly hasBackoff?: boolean;
   /** The number of ordering keys. With `rising` or `scattered`, each job has its own, in that order of names. */
   readonly keys?: number | 'rising' | 'scattered';
   /** Uses the keys for `latestOnly` instead of `orderingKey`. */

@@ -27,14 +27,39 @@ const endpointFeatures: readonly Partial<LanePlan>[] = [
   { perSecond: 4, keys: 30 },
 ];
 
-/** The plan of a seed. In two of three, the handlers with batches have `batchRetries`. */
+/** The plan of a seed. In two of three, the handlers with batches have `batchRetries`. One in three has quick backlogs. */
 export function randomPlan(seed: number): Plan {
   const plan = { ...randomPlanWithBatches(seed), hasSchedules: seed % 4 === 1 };
   const batchRetries = seed % 3 > 0;
   const random = new Random(`${seed} tenant rates`);
   const lanes = plan.lanes.map((lane) => withTenantRate(random, lane.jobsPerCall ? { ...lane, batchRetries } : lane));
   const keysRandom = new Random(`${seed} dedupe keys`);
-  return { ...plan, hasSubjects: seed % 2 === 0, lanes: lanes.map((lane) => withDedupeKeys(keysRandom, lane)) };
+  const mixed = { ...plan, hasSubjects: seed % 2 === 0, lanes: lanes.map((lane) => withDedupeKeys(keysRandom, lane)) };
+  return seed % 3 === 1 && !plan.leavesBacklog ? withQuickBacklogs(new Random(`${seed} backlogs`), mixed) : mixed;
+}
+
+/** Adds one or two handlers with hundreds of short jobs, which workers claim ahead, and a step that hits a backlog. */
+function withQuickBacklogs(random: Random, plan: Plan): Plan {
+  const { tenant, orderingKey, concurrency, postpones, holds, throws, switchedOff } = features;
+  const stepAtMs = 3_000;
+  const lanes = times(random.pick([1, 2]), (index): LanePlan => {
+    const options = times(random.pick([0, 1, 2]), () =>
+      random.pick<Feature>([tenant, orderingKey, concurrency, postpones, holds, throws, switchedOff])(
+        random,
+        plan.workers,
+      ),
+    );
+    const bursts = [
+      { atMs: stepAtMs - 300, count: random.pick([150, 300]) },
+      { atMs: stepAtMs - 200, count: random.pick([0, 0, 10]), takesMs: 1_200 },
+      { atMs: stepAtMs - 100, count: 100 },
+    ].filter(({ count }) => count > 0);
+    const lane = { name: `quick-${index}`, takesMs: random.pick([5, 20, 50]), varies: true, hasBackoff: true, bursts };
+    const mixedLane: LanePlan = Object.assign(lane, ...options);
+    return mixedLane.holds ? { ...mixedLane, holds: 0.005 } : mixedLane;
+  });
+  const step = { atMs: stepAtMs, worker: random.below(plan.workers), ...randomAction(random, 'quick-0') };
+  return { ...plan, lanes: [...plan.lanes, ...lanes], steps: [...(plan.steps ?? []), step] };
 }
 
 /** Gives dedupe keys to a third of the handlers that can have them. */

@@ -8,6 +8,8 @@ const sameTimeMs = 50;
 const noticedAfterMs = 2_500;
 /** The starts of one queue within this time count as one turn, which is fewer turns than there were claims. */
 const oneTurnMs = 300;
+/** How long a job can wait in another process that has claimed it ahead, and the time to return it. */
+const claimedAheadMs = 120;
 const maxPriorityInversions = 5;
 const slowFromMs = 1_000;
 /** A channel with fewer slots keeps none free for fast lanes. */
@@ -25,6 +27,14 @@ function increment(counters: Map<string, number>, name: string): number {
 /** In each process, at most twice its slots of later jobs start before a due job of the same queue. */
 export function boundedOvertaking(ledger: Ledger): Rule {
   const overtakings = new Map<string, number>();
+  const firstOvertakenAt = new Map<string, number>();
+  const mayWaitElsewhere = ({ id, attempts, lane }: Job): boolean => {
+    const name = `${id} ${attempts}`;
+    const since = firstOvertakenAt.get(name) ?? ledger.now;
+    firstOvertakenAt.set(name, since);
+    const hasOtherWorkers = ledger.plan.workers + ledger.runningDrains > 1;
+    return lane.plan.hasBackoff === true && hasOtherWorkers && ledger.now - since < claimedAheadMs;
+  };
   return {
     beforeStart(job, process) {
       const { lane } = job;
@@ -33,7 +43,8 @@ export function boundedOvertaking(ledger: Ledger): Rule {
       }
       const dueAt = Math.min(job.dueAt, ledger.now);
       for (const other of ledger.waiting(lane)) {
-        const isOvertaken = queueOf(other) === queueOf(job) && other.dueAt + sameTimeMs < dueAt;
+        const isOvertaken =
+          queueOf(other) === queueOf(job) && other.dueAt + sameTimeMs < dueAt && !mayWaitElsewhere(other);
         if (isOvertaken && increment(overtakings, `${other.id} ${other.attempts} ${process.name}`) > 2 * lane.slots) {
           return `over ${2 * lane.slots} later jobs start before job ${other.id} in ${process.name}`;
         }

@@ -5,6 +5,8 @@ import { isRecordedBefore, type Job, type Ledger, queueOf } from './ledger';
 
 /** A claim that was under way at a change of limits or at a pause may still start for this long. */
 const inFlightMs = 700;
+/** The longest time that the reply to a statement takes. */
+const replyMs = 10;
 
 export const nothingLost = (ledger: Ledger): Rule => ({
   atEnd() {
@@ -155,8 +157,10 @@ export function boundedEarlyAttempts(ledger: Ledger): Rule {
 }
 
 export const pauses = (ledger: Ledger): Rule => ({
-  beforeStart({ id, lane: { pause } }) {
-    const isPaused = pause && ledger.now > pause.from + inFlightMs && ledger.now < pause.until;
+  beforeStart({ id, lane: { pause, plan } }) {
+    // Without limits to wait for, only the reply to a claim can be under way. One that waits for a slot must not start.
+    const slackMs = plan.hasBackoff ? replyMs : inFlightMs;
+    const isPaused = pause && ledger.now > pause.from + slackMs && ledger.now < pause.until;
     return isPaused ? `job ${id} starts ${Math.round(ledger.now - pause.from)} ms into a pause` : undefined;
   },
 });

@@ -106,7 +106,7 @@ function handlerOf(lane: LanePlan, settings: ApplicationSettings): Type {
   const keyOf = lane.keys ? ({ key }: Payload) => key : undefined;
   const options = withoutUndefined({
     name: lane.name,
-    retry: retryDelays,
+    retry: lane.hasBackoff ? { first: defaults.retryMs, max: defaults.retryMs } : retryDelays,
     concurrency: lane.concurrency,
     globalConcurrency: lane.globalConcurrency,
     perSecond: lane.perSecond,

@@ -13,7 +13,8 @@ afterEach(() => jest.useRealTimers());
 /** A worker whose scans of the ordering keys find nothing and take the given time. */
 function workerOf(takes: () => number, lookups = 1_000): { worker: ChannelWorker; scans: () => number } {
   let scans = 0;
-  const lanes: Pick<LaneScheduler, 'claim' | 'changed' | 'floors' | 'turns'> = {
+  const lanes: Pick<LaneScheduler, 'claim' | 'changed' | 'floors' | 'turns' | 'ahead'> = {
+    ahead: { hasClaims: false, close: () => Promise.resolve() } as LaneScheduler['ahead'],
     turns: new Turns(),
     floors: new Floors(jest.fn()),
     changed: () => undefined,

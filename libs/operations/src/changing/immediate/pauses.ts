@@ -3,6 +3,7 @@ import { closest } from 'fastest-levenshtein';
 import { v7 as uuidv7 } from 'uuid';
 import {
   ChannelRegistry,
+  emailHandlersChannel,
   endHolds,
   everyChannel,
   handlerChannels,
@@ -40,8 +41,15 @@ const pauseSql = new NamedSql(
   ['channel', 'lane', 'actor', 'until', 'durationMs', 'auditEventId'],
   (schema) => `
 WITH
+-- Waits until no process has emails claimed ahead. For handlers, the trigger announce_pause does the same.
+announced AS MATERIALIZED (
+  SELECT pg_sleep(0.1)
+    FROM (SELECT pg_advisory_xact_lock(1684827251, '${schema}.delivery_pauses'::regclass::oid::integer)
+           WHERE $channel::text = '${emailHandlersChannel}'
+          OFFSET 0) locked
+),
 clock AS MATERIALIZED (
-  SELECT clock_timestamp() AS now
+  SELECT clock_timestamp() AS now FROM (SELECT count(*) FROM announced) waited
 ),
 span AS (
   SELECT now AS since, coalesce($until::timestamptz, now + $durationMs::float8 * interval '1 ms') AS until

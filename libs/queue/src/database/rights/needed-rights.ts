@@ -107,6 +107,7 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'next_event_ticks',
     'next_incoming_ordinal',
     'next_replay_at',
+    'paused_lanes',
     'note_backlogs',
     'note_purge',
     'oldest_release',

@@ -68,14 +68,16 @@ export class AttemptRunner {
    * Sends a claimed delivery in a worker's slot. Resolves when the slot is free again, possibly before the outcome is
    * written. When an ordered delivery succeeds, its slot goes to the next delivery of the key, which is claimed
    * together with writing the outcome.
+   *
+   * @param otherKeysWait whether the heads of other keys are claimed and wait for a slot, which ends such a chain
    */
-  deliver(channel: Channel, first: Claim, slot: Slot): Promise<void> {
+  deliver(channel: Channel, first: Claim, slot: Slot, otherKeysWait: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       const onProlonged = (): void => {
         this.prolongedClaims.add(first);
         resolve();
       };
-      this.deliverChain(channel, first, slot, onProlonged).then(resolve, reject);
+      this.deliverChain(channel, first, slot, onProlonged, otherKeysWait).then(resolve, reject);
     });
   }
 
@@ -121,13 +123,20 @@ export class AttemptRunner {
   }
 
   /** Sends a delivery, and then the following ones of its ordering key for as long as the key may keep the slot. */
-  private async deliverChain(channel: Channel, first: Claim, slot: Slot, onProlonged: () => void): Promise<void> {
+  private async deliverChain(
+    channel: Channel,
+    first: Claim,
+    slot: Slot,
+    onProlonged: () => void,
+    otherKeysWait: () => boolean,
+  ): Promise<void> {
     this.sending.begin();
     try {
       const chainEndsAt = mayChain(channel, first) ? performance.now() + maxChainMs : 0;
       let call = this.createCall(channel, first, slot, onProlonged);
       for (;;) {
-        const afterwards = performance.now() < chainEndsAt && !this.stopping ? 'chain' : 'refill';
+        const keepsSlot = performance.now() < chainEndsAt && !this.stopping && !otherKeysWait();
+        const afterwards = keepsSlot ? 'chain' : 'refill';
         const [finished] = await this.run(call, afterwards);
         const next = finished?.next;
         if (!next) return;

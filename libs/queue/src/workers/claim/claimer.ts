@@ -29,6 +29,7 @@ import { type Limits, noLimits, type FastPathLimits } from './limits';
 import { RefusedClaims } from './refused-claims';
 import type { ScanCursor, ScanReport, ScanStart, ClaimOrigin, Visit } from './scan-cursor';
 import {
+  aheadStatement,
   type ClaimParameter,
   scanLayout,
   statementName,
@@ -66,7 +67,7 @@ export interface RecordedClaims {
 }
 
 /** What a scan of lanes may claim, and where it starts. */
-interface ScanRequest {
+export interface ScanRequest {
   readonly channel: string;
   /** The most deliveries. */
   readonly slots: number;
@@ -77,6 +78,8 @@ interface ScanRequest {
   /** Default: none. */
   readonly limits?: Limits;
   readonly floors?: ScanFloors | undefined;
+  /** The lanes from which the scan claims ahead. Undefined for a scan that fills free slots. */
+  readonly aheadLanes?: readonly string[];
 }
 
 /** What a scan of ordering keys may claim, and where it starts. */
@@ -238,9 +241,10 @@ export class Claimer {
   }
 
   /** Claims up to `slots` due deliveries lane by lane. */
-  claimLanes({ channel, slots, lease, cursor, limits = noLimits, floors }: ScanRequest): Promise<ScanResult> {
+  claimLanes(request: ScanRequest): Promise<ScanResult> {
+    const { channel, slots, lease, floors } = request;
     const statement = floors ? statements.lanesFromFloors : statements.lanes;
-    return this.scan<never>(statement, cursor, limits, floors, () => ({ channel, slots, lease }));
+    return this.scan<never>(statement, request, () => ({ channel, slots, lease }));
   }
 
   /** Claims further deliveries for the call of `first`, longest due first. */
@@ -345,9 +349,9 @@ export class Claimer {
 
   /** Claims up to `slots` due heads of ordering keys. */
   claimHeads(request: HeadsRequest): Promise<ScanResult> {
-    const { channel, slots, lease, cursor, probing, limits = noLimits, readsHeld = true, floors } = request;
+    const { channel, slots, lease, probing, readsHeld = true, floors } = request;
     const statement = floors ? statements.headsFromFloors : statements.heads;
-    return this.scan(statement, cursor, limits, floors, ({ keys }) => ({
+    return this.scan(statement, request, ({ keys }) => ({
       channel,
       slots,
       lease,
@@ -364,20 +368,19 @@ export class Claimer {
    */
   private async scan<Extra extends string>(
     statement: Statement<ClaimParameter | ScanParameter | keyof ScanFloors | Extra>,
-    cursor: ScanCursor,
-    limits: Limits,
-    floors: ScanFloors | undefined,
+    { cursor, limits = noLimits, floors, aheadLanes }: ScanRequest,
     statementValues: (start: ScanStart) => ParameterValues<CallerParameter | Extra>,
   ): Promise<ScanResult> {
     const start = cursor.start();
     const commonValues = scanValues(start, limits);
     const values = statementValues(start);
     const ranges = floors?.ranges(scanLayout(this.statementVariant(values.channel)), start.keys);
-    const { claims, firstRow } = await this.runClaim<string>(statement, {
+    const { claims, firstRow } = await this.runClaim<string>(aheadLanes ? aheadStatement(statement) : statement, {
       ...values,
       ...commonValues,
       ...floors,
       ranges,
+      aheadLanes,
     });
     const { report } = firstRow as ScanRow;
     cursor.advance(start, report, claims.length);
@@ -413,6 +416,7 @@ export class Claimer {
     statement: Statement<Name>,
     values: ParameterValues<Name>,
   ): Promise<Row[]> {
+    if (statement.isAhead) return this.run(statement, values);
     return this.refusedClaims.watch(statement.standsFor ?? statement.name, values.channel, () =>
       this.run<Row, Name>(statement, values),
     );

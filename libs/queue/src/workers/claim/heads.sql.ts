@@ -238,6 +238,7 @@ export function claimHeadsSql(
   schema: string,
   known: string | undefined,
   layout: ScanLayout,
+  precondition: string,
   floors?: 'ordering_key',
 ): string {
   const index = scanIndex(schema, layout, readyInKey, floors);
@@ -246,6 +247,7 @@ export function claimHeadsSql(
     index,
     candidates: candidatesSql(schema, layout, known),
     skipsGroup: skipsGroupSql(layout, known, `NOT ${readsKeys}`),
+    precondition,
   });
   const report = reportSql(index, {
     ofVisit: 'next_key AS "nextKey", is_glance AS "isGlance", blocking, unknown',

@@ -98,12 +98,14 @@ function candidatesSql(
  * since the snapshot, the lock returns a position that the lease can't see, and the row is left to the next claim.
  *
  * @param known the parameter with `Channel.knownWork`, if any
+ * @param precondition an SQL condition without which the scan visits nothing
  * @param floors see `scanIndex`. It also adds $anyParked, because the index of parked deliveries can't have a floor
  */
 export function claimLanesSql(
   schema: string,
   known: string | undefined,
   layout: ScanLayout,
+  precondition: string,
   floors?: 'due_at',
 ): string {
   const parks = layout !== handlersFirst;
@@ -114,7 +116,7 @@ export function claimLanesSql(
     index,
     candidates: candidatesSql(oldestDue, layout, known, isEligible),
     skipsGroup: skipsGroupSql(layout, known, 'state.is_paused OR state.held_until IS NOT NULL'),
-    precondition: asyncCommit,
+    precondition: `${precondition} AND ${asyncCommit}`,
   });
   // The lock begins at the first candidate, so that it doesn't step over the lane's dead rows once more.
   const isLockable = `d.due_at >= visited.found[1] AND ${isEligible}`;

@@ -157,6 +157,13 @@ function memberStateSql(schema: string, layout: ScanLayout, takenBefore: string)
       LEFT JOIN LATERAL (${hold}) h ON h.held_until > now()`;
 }
 
+/**
+ * Returns the precondition of a scan that claims ahead: none of $aheadLanes is paused, or about to be. Its claims could
+ * otherwise start after the pause; see `../ahead/README.md`.
+ */
+export const noPauseIsNear = (schema: string): string =>
+  `(SELECT NOT ${schema}.paused_lanes($channel) && array_append($aheadLanes::text[], ''))`;
+
 /** The parts in which the scan of lanes and the scan of ordering keys differ. */
 export interface ScanParts {
   readonly index: ScanIndex;
@@ -168,7 +175,7 @@ export interface ScanParts {
   /** The condition from {@link skipsGroupSql}. */
   readonly skipsGroup: string;
   /** A condition that is checked once, before the scan begins. */
-  readonly precondition?: string;
+  readonly precondition: string;
 }
 
 /**
@@ -196,7 +203,7 @@ const scanContinues = '(scan.total_lookups < $maxLookups::integer AND scan.total
  * explains the formulas for `group_capacity` and `allowed` with an example.
  */
 export function scanSql(schema: string, layout: ScanLayout, parts: ScanParts): string {
-  const { index, precondition = 'true' } = parts;
+  const { index, precondition } = parts;
   return `${index.tables}
 -- One row for each member that the scan visits, with the number of deliveries that it gets.
 scan AS (

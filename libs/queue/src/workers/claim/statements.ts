@@ -10,6 +10,7 @@ import { claimLanesSql, measureFloorsSql } from './lanes.sql';
 import { makeReadySql } from './ready.sql';
 import { claimRecordedSql } from './recorded.sql';
 import { handlersFirst, type ScanLayout, tenantsFirst } from './scan-layout.sql';
+import { noPauseIsNear } from './scan.sql';
 import { sleepSql } from './sleep.sql';
 
 /**
@@ -34,9 +35,12 @@ export interface Statement<Parameter extends string = string> {
    * the variant that uses it.
    */
   readonly parameters: readonly Parameter[];
-  readonly sql: (schema: string, known: string | undefined, layout: ScanLayout) => string;
+  /** @param precondition an SQL condition without which a scan takes nothing. Other statements ignore it */
+  readonly sql: (schema: string, known: string | undefined, layout: ScanLayout, precondition: string) => string;
   /** Set if the statement has the same text for all variants. */
   readonly isUniform?: true;
+  /** Set for a scan that claims ahead. A channel can send without it, so its refusal is no obstacle. */
+  readonly isAhead?: true;
 }
 
 /** The parameters of every claim: the channel, its free slots, the lease in ms, and the token of the new claims. */
@@ -81,13 +85,13 @@ export const statements = {
     name: 'deliveries_claim_lanes_floors',
     standsFor: 'deliveries_claim_lanes',
     parameters: [...claimParameters, ...scanParameters, 'ranges', 'scheduledFrom', 'anyParked'],
-    sql: (schema, known, layout) => claimLanesSql(schema, known, layout, 'due_at'),
+    sql: (schema, known, layout, precondition) => claimLanesSql(schema, known, layout, precondition, 'due_at'),
   },
   headsFromFloors: {
     name: 'deliveries_heads_floors',
     standsFor: 'deliveries_heads',
     parameters: [...headsParameters, 'ranges', 'scheduledFrom'],
-    sql: (schema, known, layout) => claimHeadsSql(schema, known, layout, 'ordering_key'),
+    sql: (schema, known, layout, precondition) => claimHeadsSql(schema, known, layout, precondition, 'ordering_key'),
   },
   floors: {
     name: 'deliveries_floors',
@@ -158,14 +162,26 @@ export const recordedStatement = (
   sql: (schema, known, layout) => claimRecordedSql(schema, path, reads?.sql(schema), known, layout),
 });
 
+/**
+ * Returns the form of a scan that claims ahead. It is prepared separately, so that ordinary scans need no right to call
+ * a function.
+ */
+export const aheadStatement = (scan: Statement): Statement => ({
+  ...scan,
+  name: `${scan.name}_ahead`,
+  parameters: [...scan.parameters, 'aheadLanes'],
+  isAhead: true,
+});
+
 /** Returns the name under which a variant of a statement is prepared. */
 export const statementName = ({ name }: Statement, variant: Variant): string =>
   variant === 'own' ? name : `${name}_${variant}`;
 
 /** Returns the text of a statement's variant, with numbered parameters. */
-export function statementText({ sql, parameters }: Statement, schema: string, variant: Variant): string {
+export function statementText({ sql, parameters, isAhead }: Statement, schema: string, variant: Variant): string {
   const layout = scanLayout(variant);
+  const precondition = isAhead ? noPauseIsNear(schema) : 'true';
   return variant === 'known'
-    ? numberParameters([...parameters, 'known'], sql(schema, '$known', layout))
-    : numberParameters(parameters, sql(schema, undefined, layout));
+    ? numberParameters([...parameters, 'known'], sql(schema, '$known', layout, precondition))
+    : numberParameters(parameters, sql(schema, undefined, layout, precondition));
 }

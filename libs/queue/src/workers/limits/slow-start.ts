@@ -53,6 +53,11 @@ export class SlowStart {
     }
   }
 
+  /** Whether a handler is in a slow start, or will be after its hold. */
+  includes(handler: string): boolean {
+    return this.ramps.has(handler);
+  }
+
   /** Returns how many more deliveries may be claimed for each handler that is in a slow start. */
   ceilings(): CapacityCeilings {
     return [...this.ramps].map(([handler, { capacity }]) => [handler, Math.max(0, capacity)]);

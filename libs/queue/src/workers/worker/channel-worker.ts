@@ -1,39 +1,42 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { secondMs, withTimeout } from '../../../../utils/src';
 import { type Claim, type ClaimPath, claimPaths } from '../../core/delivery/row';
 import type { DueWork } from '../../core/delivery/due-work';
 import { type Claimer, DueBound } from '../claim/claimer';
 import type { Channel } from '../../channels/registry/channel-registry';
 import { type AttemptRunner, withLaneSettings } from '../attempt/attempt-runner';
+import type { Slot } from '../send/call';
 import { ClaimSchedule, longScanLookups } from './claim-schedule';
 import type { ClaimBackoff } from './claim-backoff';
 import { InFlightCount } from '../attempt/in-flight-count';
 import type { LaneScheduler } from './lane-scheduler';
 import { minCrashesToSendAlone, type SoloGate } from '../limits/solo-gate';
-import { SlotGathering, slotGatherTimeoutMs } from './slot-gathering';
+import { queueOf } from '../ahead/waiting-room';
 
 /**
  * The longest backoff after a failed claim, and so the longest time until a worker notices that PostgreSQL is available
  * again. It also limits the delay of a postponed scan.
  */
 const maxBackoffMs = 3_000;
+/**
+ * How long a scan waits for the running calls if the latest call has asked for a retry. A worker that filled its slots
+ * at once would outrun the hold of a receiver that still refuses.
+ */
+const restAfterRetryMs = 10;
 /** Resolves in the next turn of the event loop. */
 const nextEventLoopTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /**
  * A worker of a channel. It claims as many due deliveries as it has free slots, sends them concurrently, and refills
- * each slot when it frees up, so that a slow receiver only blocks its own slot.
+ * each slot when it frees up, so that a slow receiver only blocks its own slot. In the backlog of a quick handler, it
+ * also claims a little ahead; see `../ahead/README.md`.
  */
 export class ChannelWorker {
   /** Set by the drain that this worker belongs to. */
   isInDrain = false;
   /** Counts the deliveries that occupy a slot of this worker. */
   private readonly slots = new InFlightCount();
-  /** Slots reserved for claimed deliveries that are about to start. */
-  private reservedSlots = 0;
-  /**
-   * The most deliveries that one claim takes: half of the slots, but at least 50. So one half is claimed while the
-   * other is started.
-   */
+  /** The most free slots that one claim fills: half of the slots, but at least 50. */
   private readonly maxClaimSize: number;
   /** What this worker claims next: deliveries that were just recorded, and the paths that need a scan. */
   private readonly schedule = new ClaimSchedule(maxBackoffMs, () => this.refill());
@@ -43,16 +46,17 @@ export class ChannelWorker {
   private claiming: Promise<void> | undefined;
   /** `performance.now()` at the start of the current claim. */
   private claimStartedAt: number | undefined;
-  private readonly gathering = new SlotGathering();
-  /** Ends the wait of {@link gatherSlots}, as soon as half of the slots are free. */
-  private onHalfFree: (() => void) | undefined;
+  /** Whether the next turn of the loop of claims must claim ahead, or start waiting claims. */
+  private isAheadDue = false;
+  /** Whether a running claim has been promised the free slots, and the capacity that was left when it began. */
+  private areSlotsPromised = false;
   /** The current backoff after failed claims, or 0 after a successful one. */
   private retryDelayMs = 0;
   /** The timer that wakes the worker after a failed claim. The worker doesn't claim while it is set. */
   private retryTimer: NodeJS.Timeout | undefined;
   private isPolling = false;
   private stopping = false;
-  /** One promise for each claimed batch or delivery that is neither started nor returned yet. A stop waits for them. */
+  /** One promise for each suspect delivery that is neither started nor returned yet. A stop waits for them. */
   private readonly pendingStarts = new Set<Promise<void>>();
 
   constructor(
@@ -105,6 +109,11 @@ export class ChannelWorker {
     this.refill();
   }
 
+  /** Finds the next delivery of an ordering key whose head has ended. */
+  wakeForFreedKey(): void {
+    if (!this.lanes.defersFreedKey()) this.wake(['ordered']);
+  }
+
   /** Whether this process has the handler, and has not turned it off. */
   private runsHandler(handler: string): boolean {
     const lane = this.channel.lanes?.get(handler);
@@ -135,8 +144,16 @@ export class ChannelWorker {
 
   /** How many more deliveries this worker may start now. It is 0 while the worker must not claim. */
   get freeSlots(): number {
-    if (this.stopping || !this.gate.open || this.isSuspended()) return 0;
-    return this.channel.concurrency - this.slots.size - this.reservedSlots;
+    return this.mayClaim ? this.channel.concurrency - this.slots.size : 0;
+  }
+
+  private get mayClaim(): boolean {
+    return !this.stopping && this.gate.open && !this.isSuspended();
+  }
+
+  /** Whether the loop of claims has something to do. */
+  private get isClaimDue(): boolean {
+    return this.isAheadDue ? this.mayClaim : this.schedule.isDue && this.freeSlots > 0;
   }
 
   /** The number of deliveries that occupy a slot of this worker. */
@@ -152,7 +169,7 @@ export class ChannelWorker {
   /** Whether this worker has nothing to claim or send until it is woken. */
   get isIdle(): boolean {
     const isClaiming = this.claiming || this.retryTimer || this.isPolling || !this.schedule.isEmpty;
-    return !isClaiming && this.slots.size + this.pendingStarts.size === 0;
+    return !isClaiming && !this.lanes.ahead.hasClaims && this.slots.size + this.pendingStarts.size === 0;
   }
 
   /** How long the current claim has been running, in ms, or 0 without one. All of its steps have timeouts. */
@@ -167,11 +184,11 @@ export class ChannelWorker {
   async stop(): Promise<void> {
     this.stopping = true;
     clearTimeout(this.retryTimer);
-    await this.claiming;
+    await Promise.all([this.lanes.ahead.close(), this.claiming]);
     // This comes after the claim, which may have set timers.
     this.schedule.close();
     this.claimBackoff.close();
-    await Promise.all(this.pendingStarts);
+    await Promise.all([this.lanes.ahead.close(), ...this.pendingStarts]);
   }
 
   /** Resolves when no delivery occupies a slot. */
@@ -181,7 +198,7 @@ export class ChannelWorker {
 
   /** Claims while slots are free and deliveries may be due. Called whenever one of the two may have changed. */
   private refill(): void {
-    if (this.claiming || this.retryTimer || !this.schedule.isDue || this.freeSlots === 0) return;
+    if (this.claiming || this.retryTimer || !this.isClaimDue) return;
     this.claiming = this.claimWhileDue().finally(() => {
       this.claiming = undefined;
       this.claimStartedAt = undefined;
@@ -193,14 +210,13 @@ export class ChannelWorker {
   /** Claims repeatedly, until no slot is free or no delivery may be due. Never rejects. */
   private async claimWhileDue(): Promise<void> {
     try {
-      while (this.schedule.isDue && this.freeSlots > 0) {
+      while (this.isClaimDue) {
         // A claim by id is cheap, and waiting a turn for it adds a seventh to the delay at 200 per second.
-        const isWorthWaiting = this.schedule.hasScans || this.isBusy;
-        if (isWorthWaiting && this.freeSlots < this.maxClaimSize) await this.gatherSlots();
+        if (this.schedule.hasScans) await this.waitBeforeScan();
         this.claimStartedAt = performance.now();
         await this.waitForSettler();
-        for (const work of this.schedule.recorded.take()) await this.claimRecorded(work);
-        for (const path of this.lanes.turns.nextPaths()) await this.scanAndStart(path);
+        await this.claimForFreeSlots();
+        if (this.isAheadDue || this.lanes.ahead.hasClaims) await this.claimAhead();
       }
       this.retryDelayMs = 0;
       if (this.schedule.isDue) this.onFull(this.schedule.duePaths);
@@ -221,22 +237,50 @@ export class ChannelWorker {
     if (this.stopping) clearTimeout(this.retryTimer);
   }
 
-  /**
-   * Waits briefly until half of the slots are free, to fill them with one claim instead of one claim each. Without a
-   * scan, no backlog needs the free slots, so the wait costs no throughput.
-   */
-  private async gatherSlots(): Promise<void> {
-    if (this.isBusy && (!this.schedule.hasScans || this.gathering.pays(this.slots.size + this.reservedSlots))) {
-      const halfFree = new Promise<void>((resolve) => (this.onHalfFree = resolve));
-      await withTimeout(slotGatherTimeoutMs, halfFree);
-    }
-    this.onHalfFree = undefined;
+  /** Lets the sends that end in this turn of the event loop share a scan, and gives a refusal time to become a hold. */
+  private async waitBeforeScan(): Promise<void> {
     await nextEventLoopTurn();
+    if (this.lanes.isRefused && this.slots.size > 0) await sleep(restAfterRetryMs);
   }
 
-  /** Whether more than half of the slots are in use or reserved. */
-  private get isBusy(): boolean {
-    return this.slots.size + this.reservedSlots > this.channel.concurrency / 2;
+  /** Claims for the free slots: by id what was just recorded, and then on each path that needs a scan. */
+  private async claimForFreeSlots(): Promise<void> {
+    this.areSlotsPromised = true;
+    try {
+      for (const work of this.schedule.recorded.take()) await this.claimRecorded(work);
+      for (const path of this.lanes.turns.nextPaths()) await this.scanAndStart(path);
+    } finally {
+      this.areSlotsPromised = false;
+    }
+  }
+
+  /** Starts waiting claims in the slots that ordinary claims have left, and fills the queues that are low. */
+  private async claimAhead(): Promise<void> {
+    const holder = this.gate.enter();
+    try {
+      this.startWaiting();
+      const paths = new Set(this.lanes.ahead.wanted().map(({ path }) => path));
+      for (const path of paths) {
+        const needsScan = this.mayClaim && (await this.lanes.claimAhead(path));
+        if (needsScan) this.requestScan(path);
+      }
+      // Slots may have been left for an ordinary scan meanwhile. The next turn of the loop starts with that scan.
+      const yields = paths.size > 0 && this.mustScanFirst;
+      if (!yields) this.startWaiting();
+      this.isAheadDue = yields || this.lanes.ahead.wanted().length > 0;
+      if (yields || (!this.isAheadDue && this.lanes.hasIdleCapacity)) this.requestWaitingScans();
+    } finally {
+      this.gate.leave(holder);
+    }
+  }
+
+  /** Starts waiting claims, as far as the free slots and the limits allow. */
+  private startWaiting(): void {
+    while (this.freeSlots > 0) {
+      const claim = this.lanes.takeWaiting();
+      if (!claim) return;
+      this.start(claim);
+    }
   }
 
   /** Claims deliveries that were just recorded and starts them, or leaves them to a scan. */
@@ -276,8 +320,7 @@ export class ChannelWorker {
   private async startAll(claims: readonly Claim[]): Promise<void> {
     if (claims.length === 0) return;
     if (this.stopping) await this.giveBack(claims);
-    else if (claims.length < this.maxClaimSize) for (const claim of claims) this.start(claim);
-    else this.trackPendingStart(this.startLater(claims));
+    else for (const claim of claims) this.start(claim);
   }
 
   /**
@@ -300,23 +343,6 @@ export class ChannelWorker {
   /** How many deliveries the next claim may take. */
   private nextClaimSize(): number {
     return Math.min(this.freeSlots, this.maxClaimSize);
-  }
-
-  /**
-   * Starts a large batch after the next claim was sent, so that PostgreSQL runs that claim while this process starts
-   * the batch. Otherwise, with sends that take no time, the two spend a quarter of the time waiting for each other.
-   */
-  private async startLater(claims: readonly Claim[]): Promise<void> {
-    this.reservedSlots += claims.length;
-    const holder = this.gate.enter();
-    try {
-      await nextEventLoopTurn();
-      this.reservedSlots -= claims.length;
-      if (this.stopping) await this.giveBack(claims);
-      else for (const claim of claims) this.start(claim);
-    } finally {
-      this.gate.leave(holder);
-    }
   }
 
   /** Starts a delivery in a free slot. One that has crashed its workers repeatedly is sent alone, or returned. */
@@ -351,14 +377,13 @@ export class ChannelWorker {
   private async deliver(claim: Claim, isAlone = false): Promise<void> {
     const { sendTimeout } = withLaneSettings(this.channel, claim);
     const holder = isAlone ? undefined : this.gate.enter(sendTimeout);
-    const startedAt = performance.now();
     this.slots.begin();
     const gotPermit = (restMs = 0): void => {
       for (const path of this.lanes.gotPermit(claim, restMs)) this.schedule.request(path);
       this.refill();
     };
     try {
-      await this.runner.deliver(this.channel, claim, {
+      const slot: Slot = {
         waits: {
           isInDrain: this.isInDrain,
           paces: (perSecond) => this.lanes.rememberRate(claim, perSecond),
@@ -367,18 +392,17 @@ export class ChannelWorker {
         started: () => this.lanes.recordCallStart(claim),
         sent: (took, others, outcome) => {
           this.lanes.recordSendDuration(claim, took, others);
-          this.gathering.recordOutcome(outcome);
+          this.lanes.isRefused = outcome.type === 'retry';
         },
         restLane: (durationMs) => this.lanes.rest(claim, durationMs),
         keptPlace: (returned) => this.lanes.rewindCursorTo(returned),
         returned: (returned) => this.rescanForReturned(returned),
         took: (further) => this.claimBackoff.recordStart(further.delivery.eventId),
-      });
+      };
+      await this.runner.deliver(this.channel, claim, slot, () => this.lanes.ahead.hasClaimsBeside(claim));
     } finally {
       this.slots.end();
-      this.gathering.recordSend(performance.now() - startedAt);
       this.leaveLane(claim);
-      if (!this.isBusy) this.onHalfFree?.();
       this.refill();
       if (holder) this.gate.leave(holder);
     }
@@ -395,9 +419,32 @@ export class ChannelWorker {
     this.wake([path]);
   }
 
-  /** Frees the claim's share of its lane, and requests scans for the deliveries that waited for it. */
+  /** Frees the claim's share of its lane, and passes its slot on: to a waiting claim, or else to the next scan. */
   private leaveLane(claim: Claim): void {
-    for (const path of this.lanes.release(claim)) this.schedule.request(path);
+    if (claim.delivery.lane === null) return;
+    const { lanes } = this;
+    lanes.release(claim);
+    if (!lanes.ahead.hasClaims && lanes.ahead.wanted().length === 0) return this.requestWaitingScans();
+    const { mustScanFirst } = this;
+    // A running claim relies on the number of sends that each handler and tenant had when it began.
+    const beside = this.areSlotsPromised ? claim : undefined;
+    const next = mustScanFirst || this.freeSlots === 0 ? undefined : lanes.takeWaiting(beside);
+    if (next) this.start(next);
+    const wanted = lanes.ahead.wanted();
+    this.isAheadDue ||= wanted.length > 0 || (!next && lanes.ahead.hasClaims);
+    const isServedAhead = next !== undefined || wanted.some(({ queue }) => queue === queueOf(claim));
+    if (mustScanFirst || !isServedAhead) this.requestWaitingScans();
+  }
+
+  /** Whether deliveries in the table may have a right to the free slots, so that no waiting claim may take one yet. */
+  private get mustScanFirst(): boolean {
+    const needsLastSlot = this.schedule.isDue && this.freeSlots === 1 && !this.areSlotsPromised;
+    return needsLastSlot || this.lanes.isContested;
+  }
+
+  /** Requests scans for the deliveries that have waited for capacity. */
+  private requestWaitingScans(): void {
+    for (const path of this.lanes.restartWaitingPaths()) this.schedule.request(path);
   }
 
   /** Returns claims to the queue with their old due times, without counting an attempt. */

@@ -1,6 +1,7 @@
 import type { Channel } from '../../channels/registry/channel-registry';
 import { handlersWith, tuning } from '../../channels/registry/tuning';
-import type { Claimer, RecordedClaims, ScanResult } from '../claim/claimer';
+import { LookAhead } from '../ahead/look-ahead';
+import type { Claimer, RecordedClaims, ScanRequest, ScanResult } from '../claim/claimer';
 import { Floors } from '../claim/floors';
 import type { Limits, FastPathLimits } from '../claim/limits';
 import type { ScanCursor, ClaimOrigin, Visit } from '../claim/scan-cursor';
@@ -9,7 +10,6 @@ import type { DueWork } from '../../core/delivery/due-work';
 import { type Claim, type ScanPath, scanPaths } from '../../core/delivery/row';
 import type { LaneHolds } from '../../channels/pause/lane-holds';
 import { doChores } from './chores';
-import type { HandlerSeats } from '../limits/handler-seats';
 import { OverflowingHandlers } from './overflows';
 import { LevelOrder, PriorityShareAllocator } from '../fairness/priorities';
 import { probeSchedule } from '../limits/probing';
@@ -24,6 +24,7 @@ import type { SlowLaneQueue } from '../fairness/slow-lane-queue';
 import { SlowStart } from '../limits/slow-start';
 import { PermitWaiters } from '../limits/permit-waiters';
 import type { ScanTurns, Turns } from '../fairness/turns';
+import type { WorkerParts } from './worker-parts';
 
 /** How long to wait before parked deliveries are woken again, if enough of them were ready the last time. */
 const wakeParkedDelayMs = 100;
@@ -94,6 +95,10 @@ class ScanState {
 export class LaneScheduler {
   /** The index positions at which scans enter busy lanes. */
   readonly floors = new Floors((busy) => this.claimer.measureFloors(this.channel.name, busy));
+  /** Claims a little ahead in the backlogs of quick handlers, and keeps those claims until a slot is free. */
+  readonly ahead: LookAhead;
+  private readonly claimer: Claimer;
+  private readonly holds: LaneHolds;
   /** Divides the channel's slots fairly among tenants, lanes and handlers. */
   private readonly shares: FairShareAllocator;
   /** The claims that wait for a permit under a rate limit, or for a seat. */
@@ -119,6 +124,8 @@ export class LaneScheduler {
   private nextWakeAt = 0;
   /** Resolves when the last queued claim has ended. Claims chain onto it, so it works as a mutex. */
   private lastClaim: Promise<unknown> = Promise.resolve();
+  /** Whether the channel's latest call has asked for a retry. */
+  isRefused = false;
   /** Called when a claim has freed its slot, before the worker claims for it. */
   onFree: (() => void) | undefined;
   /** Called when deliveries on these paths have gained capacity, although no send has ended. */
@@ -127,14 +134,23 @@ export class LaneScheduler {
   onOverflow: ((path: ScanPath) => void) | undefined;
   /** Called when a scan has skipped a lane because it is held. Scans of ordering keys also report paused lanes. */
   onSkipped: ((lane: string) => void) | undefined;
+  /** Called when deliveries that were claimed ahead are back in the table. */
+  onReturned: ((path: ScanPath) => void) | undefined;
 
   constructor(
     private readonly channel: Channel,
-    private readonly claimer: Claimer,
-    private readonly holds: LaneHolds,
-    seats: HandlerSeats,
+    { claimer, holds, seats, gate }: WorkerParts,
     readonly turns: Turns,
   ) {
+    this.claimer = claimer;
+    this.holds = holds;
+    this.ahead = new LookAhead(channel, {
+      claimer,
+      holds,
+      gate,
+      isInSlowStart: (handler) => this.slowStart.includes(handler),
+      onReturned: (path) => this.onReturned?.(path),
+    });
     const handlers = channel.instance[tuning]?.handlers;
     const prioritized = new Set(handlersWith(handlers, 'hasPriority'));
     this.scans = { lane: new ScanState(turns.lane, prioritized), ordered: new ScanState(turns.ordered, prioritized) };
@@ -162,6 +178,63 @@ export class LaneScheduler {
   }
 
   /**
+   * Claims ahead on a path, if one of its queues of waiting claims is low.
+   *
+   * @returns whether an ordinary scan must follow
+   */
+  claimAhead(path: ScanPath): Promise<boolean> {
+    return this.runExclusively(async () => {
+      const plan = this.ahead.planScan(path);
+      if (!plan) return false;
+      const floors = await this.floors.forScan(path);
+      const scanned = await this.runScan(path, { ...plan, floors }, () => false).catch(() => undefined);
+      if (!scanned) {
+        // An ordinary scan follows, and reports the error if it persists.
+        this.ahead.backOff(path, plan);
+        return true;
+      }
+      const visits = this.ahead.admit(path, plan, scanned);
+      this.countStarts([], visits);
+      this.planChores(path, scanned);
+      const scans = this.scans[path];
+      if (visits.some(({ hasMore }) => hasMore)) scans.hasMore = true;
+      return scanned.claims.length === 0 || scanned.released === true || scans.pendingChores !== undefined;
+    });
+  }
+
+  /**
+   * Removes and returns the next waiting claim that a scan could take now, and counts it against the limits.
+   *
+   * @param beside limits the choice to the handler and tenant of this claim
+   */
+  takeWaiting(beside?: Claim): Claim | undefined {
+    const claim = this.ahead.takeNext(this.lazyLimits(), beside);
+    if (claim) this.countStartWithoutScan(claim);
+    return claim;
+  }
+
+  /** Whether deliveries in the table could take a free slot, and only an ordinary scan will claim them. */
+  get isContested(): boolean {
+    return this.ahead.isContested(this.lazyLimits());
+  }
+
+  /** Whether a backlog could use more slots than its waiting claims have filled. */
+  get hasIdleCapacity(): boolean {
+    return this.ahead.hasIdleCapacity(this.lazyLimits());
+  }
+
+  /**
+   * Leaves the new head of an ordering key to the next scan, if heads are waiting for slots anyway.
+   *
+   * @returns false if none is waiting, so that the caller must ask for a scan
+   */
+  defersFreedKey(): boolean {
+    const areHeadsWaiting = this.ahead.hasClaimsOn('ordered');
+    if (areHeadsWaiting) this.scans.ordered.hasMore = true;
+    return areHeadsWaiting;
+  }
+
+  /**
    * Claims deliveries that were just recorded, without a scan.
    *
    * @returns undefined if a scan has to decide, because others wait for a slot, or because shares could matter
@@ -171,7 +244,7 @@ export class LaneScheduler {
     return this.runExclusively(async () => {
       const limits = this.limitsForClaimById(work);
       const capacity = Math.min(slots(), limits?.slots ?? 0);
-      if (!events || !limits || count > capacity) return undefined;
+      if (!events || !limits || count > capacity || this.ahead.hasClaims) return undefined;
       // Another worker is in the middle of a round.
       if (path !== 'plain' && !this.scans[path].cursor.isDone) return undefined;
       const heldLanes = this.holds.lanesWithUncommittedHolds(this.channel.name);
@@ -245,17 +318,18 @@ export class LaneScheduler {
 
   /** Whether deliveries wait for a slot. */
   get hasWaiting(): boolean {
-    return this.shares.hasWaiting;
+    return this.shares.hasWaiting || this.ahead.hasClaims;
   }
 
   /** How many more deliveries of a handler may start with the lease that they were recorded with. */
   capacityWithoutScan(handler: string): number {
+    if (this.ahead.hasClaims) return 0;
     const scanCapacity = (): number => handlerCapacityInScan(this.limits(), handler);
     return Math.min(this.capacityForNew(handler), this.shares.leaseCapacity(handler, scanCapacity));
   }
 
-  /** Counts a delivery against the limits of its handler when it starts with the lease that it was recorded with. */
-  countLeasedStart(claim: Claim): void {
+  /** Counts a delivery against the limits of its handler when it starts with a recorded lease, or after waiting. */
+  countStartWithoutScan(claim: Claim): void {
     this.waiters.add([claim]);
     this.slowStart.recordStarts([claim]);
     this.shares.recordStartWithoutScan(claim);
@@ -307,7 +381,8 @@ export class LaneScheduler {
    */
   gotPermit(claim: Claim, restMs: number): ScanPath[] {
     if (restMs > 0) this.rest(claim, restMs);
-    return this.stopWaitingForPermit(claim);
+    this.waiters.delete(claim);
+    return this.restartWaitingPaths();
   }
 
   /** Claims nothing for the lane of this claim for a while. */
@@ -351,17 +426,13 @@ export class LaneScheduler {
    */
   recordSendDuration(claim: Claim, durationMs: number | undefined, others: readonly Claim[]): void {
     this.shares.recordAnswer(claim, durationMs);
+    if (durationMs !== undefined) this.ahead.recordEnd(claim, durationMs);
     this.floors.countSend(claim);
     for (const other of others) this.floors.countSend(other);
   }
 
-  /**
-   * Releases a claim's share of its lane. Call it when the claim has freed its slot.
-   *
-   * @returns the paths on which deliveries may have waited for that
-   */
-  release(claim: Claim): ScanPath[] {
-    if (claim.delivery.lane === null) return [];
+  /** Releases a claim's share of its lane. Call it when the claim has freed its slot. */
+  release(claim: Claim): void {
     this.shares.releaseSlot(claim);
     this.waiters.forgetUnusedRate(claim);
     this.onFree?.();
@@ -371,13 +442,7 @@ export class LaneScheduler {
       scans.nextHeldCheckAt = 0;
       scans.hasMore = true;
     }
-    return this.stopWaitingForPermit(claim);
-  }
-
-  /** Stops counting the claim as waiting for a permit. Returns the paths to scan with the freed capacity. */
-  private stopWaitingForPermit(claim: Claim): ScanPath[] {
     this.waiters.delete(claim);
-    return this.restartWaitingPaths();
   }
 
   /** Makes a worker scan for waiting deliveries, when a rate limit or a slow start allows more. */
@@ -389,7 +454,7 @@ export class LaneScheduler {
    * Starts a new round on the paths on which deliveries wait, and returns those paths. Call it when capacity has become
    * free.
    */
-  private restartWaitingPaths(): ScanPath[] {
+  restartWaitingPaths(): ScanPath[] {
     this.capacityReleases += 1;
     const paths = scanPaths.filter((path) => this.scans[path].hasMore);
     for (const path of paths) this.changed(path);
@@ -431,20 +496,28 @@ export class LaneScheduler {
 
   /** Runs the scan statement from the cursor, or from a slow lane whose turn in the queue of slow lanes has come. */
   private async claimFromCursor(path: ScanPath, free: number): Promise<ScanResult> {
-    const { name, lease } = this.channel;
     const { cursor, slowLanes, levels } = this.scans[path];
     const floors = await this.floors.forScan(path);
-    const limits = levels.beforeScan(this.limits());
+    const limits = levels.beforeScan(this.ahead.closeQueues(path, this.limits()));
     const detour = slowLanes.takeNextScan(limits, cursor.nextGroup);
     if (detour) cursor.detourTo(detour);
     const slots = Math.min(free, detour?.slots ?? free);
-    const request = { channel: name, slots, lease, cursor, limits, floors };
+    return this.runScan(path, { slots, cursor, limits, floors }, () => this.shouldReadHeldKeys());
+  }
+
+  /** Runs the scan statement of a path. */
+  private async runScan(
+    path: ScanPath,
+    scan: Omit<ScanRequest, 'channel' | 'lease'>,
+    readsHeldKeys: () => boolean,
+  ): Promise<ScanResult> {
+    const request = { ...scan, channel: this.channel.name, lease: this.channel.lease };
     if (path === 'ordered') {
       const probing = probeSchedule(this.channel);
-      return this.claimer.claimHeads({ ...request, probing, readsHeld: this.shouldReadHeldKeys() });
+      return this.claimer.claimHeads({ ...request, probing, readsHeld: readsHeldKeys() });
     }
     const scanned = await this.claimer.claimLanes(request);
-    if (floors) this.floors.raise(scanned.claims);
+    if (scan.floors) this.floors.raise(scanned.claims);
     this.trackHeldHandlers(scanned.visits, scanned.anyHeld);
     return scanned;
   }
@@ -463,12 +536,8 @@ export class LaneScheduler {
       for (const visit of skippedVisits) this.onSkipped(this.layout.laneOf(visit));
     }
 
-    // The limits after this scan are computed at most once, and only if a step needs them.
-    let cachedLimits: Limits | undefined;
-    const limits = (): Limits => {
-      cachedLimits ??= this.limits();
-      return cachedLimits;
-    };
+    const limits = this.lazyLimits(path);
+    this.ahead.backlogs.update(path, visits);
     this.planNextRound(path, scanned, this.capacityReleases > releasesBefore, limits);
     this.updateOverflows(path, visits, limits);
     this.updateSlowLaneQueue(path, scanned, limits);
@@ -508,7 +577,10 @@ export class LaneScheduler {
       const hasNewOverflow = scans.overflows.update(visits, (visit) => hasCapacity(limits(), visit));
       if (hasNewOverflow) this.onOverflow?.(path);
     }
-    if (scans.cursor.isDone && !scans.hasMore) scans.overflows.clear();
+    if (scans.cursor.isDone && !scans.hasMore) {
+      scans.overflows.clear();
+      this.ahead.backlogs.clear(path);
+    }
   }
 
   /** Queues the slow lanes that a scan has left waiting, and restarts the round if only queued lanes remain in it. */
@@ -569,6 +641,16 @@ export class LaneScheduler {
       if (this.readsHeldKeys) scans.nextHeldCheckAt = performance.now() + heldLaneCheckIntervalMs;
     }
     return this.readsHeldKeys;
+  }
+
+  /**
+   * Returns a function that calculates the current limits at most once, and only if it is called.
+   *
+   * @param path set for the limits of an ordinary scan, which takes nothing from a queue that has waiting claims
+   */
+  private lazyLimits(path?: ScanPath): () => Limits {
+    let limits: Limits | undefined;
+    return () => (limits ??= path ? this.ahead.closeQueues(path, this.limits()) : this.limits());
   }
 
   /** How many deliveries a scan may take per tenant and lane, given shares, rates, holds and slow starts. */

@@ -43,7 +43,7 @@ export class LeaseSlots implements HandlerSlots {
   }
 
   start(claim: Claim): void {
-    this.lanes.countLeasedStart(claim);
+    this.lanes.countStartWithoutScan(claim);
     this.idlest().start(claim);
   }
 

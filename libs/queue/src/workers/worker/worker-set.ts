@@ -41,7 +41,7 @@ export class WorkerSet {
     private readonly parts: WorkerParts,
     private readonly wakeUps?: Pick<WakeUps, 'overflow'>,
   ) {
-    const onKeyFree = (channel: string): void => this.idlest(channel)?.wake(['ordered']);
+    const onKeyFree = (channel: string): void => this.idlest(channel)?.wakeForFreedKey();
     // A scan of lanes also finds the deliveries with an ordering key that have become due.
     const onTurn = (): void => this.idlest(handlersChannel)?.wake(['lane']);
     this.runner = new AttemptRunner(parts, this.shutdown, onKeyFree, onTurn);
@@ -49,9 +49,13 @@ export class WorkerSet {
 
   /** Creates the workers of a channel. They claim nothing until they are woken. */
   add(channel: Channel, turns = new Turns()): void {
-    const { claimer, settler, holds, seats, gate } = this.parts;
-    const lanes = new LaneScheduler(channel, claimer, holds, seats, turns);
+    const { claimer, settler, gate } = this.parts;
+    const lanes = new LaneScheduler(channel, this.parts, turns);
     lanes.onOverflow = (path) => this.wakeUps?.overflow(channel.name, [path]);
+    lanes.onReturned = (path) => {
+      this.idlest(channel.name)?.wake([path]);
+      this.wakeUps?.overflow(channel.name, [path]);
+    };
     lanes.onCapacity = (paths) => this.idlest(channel.name)?.scan(paths);
     const claimBackoff = new ClaimBackoff((paths) => this.idlest(channel.name)?.scan(paths));
     const onFull = (paths: readonly ClaimPath[]): void => {

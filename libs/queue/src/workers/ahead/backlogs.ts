@@ -1,0 +1,55 @@
+import { BoundedMap } from '../../../../utils/src';
+import type { ScanPath } from '../../core/delivery/row';
+import type { Visit } from '../claim/scan-cursor';
+import { queueName } from './waiting-room';
+
+/**
+ * With this many backlogs, a worker doesn't claim ahead. Each scan would visit all of them, and each ends too few
+ * attempts to gain from it.
+ */
+const maxBacklogs = 50;
+/** How long a backlog is remembered that no scan has seen again, because another process may have cleared it. */
+const backlogTtlMs = 2_000;
+
+/** A member (a handler and tenant) in which a scan has left due deliveries. */
+export interface Backlog extends Pick<Visit, 'group' | 'member' | 'isFull'> {
+  readonly path: ScanPath;
+  /** The name of its queue in the waiting room. */
+  readonly queue: string;
+  /** When a scan last saw it, by `performance.now()`. */
+  readonly seenAt: number;
+}
+
+/** The backlogs that the recent scans of a channel have left in the table. */
+export class Backlogs {
+  private readonly byQueue = new BoundedMap<string, Backlog>(maxBacklogs);
+
+  /** Whether there are too many backlogs to claim ahead. */
+  get areTooMany(): boolean {
+    return this.byQueue.size === maxBacklogs;
+  }
+
+  /** Returns the backlogs that a scan has seen recently. */
+  current(): Backlog[] {
+    const now = performance.now();
+    for (const { queue, seenAt } of this.byQueue.values()) if (now - seenAt > backlogTtlMs) this.byQueue.delete(queue);
+    return [...this.byQueue.values()];
+  }
+
+  /** Notes what a scan has left in the members that it has visited. */
+  update(path: ScanPath, visits: readonly Visit[]): void {
+    const seenAt = performance.now();
+    for (const { group, member, hasMore, isFull, nextMember } of visits) {
+      const queue = queueName(path, member);
+      // A scan that leaves a full group hasn't seen its later members, so this backlog stands for them too.
+      const hidesOthers = isFull && nextMember !== null;
+      if (hasMore) this.byQueue.set(queue, { path, queue, group, member, isFull: hidesOthers, seenAt });
+      else this.byQueue.delete(queue);
+    }
+  }
+
+  /** Forgets the backlogs of a path, when a scan has seen all of it. */
+  clear(path: ScanPath): void {
+    for (const backlog of this.byQueue.values()) if (backlog.path === path) this.byQueue.delete(backlog.queue);
+  }
+}
