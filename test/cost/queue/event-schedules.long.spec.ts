@@ -64,7 +64,7 @@ it('records 100,000 due schedules in at most twice the time of one emit, beside 
   void until(
     'all ticks are recorded',
     async () => (await sleep(200), await database.query(dueSql)).length === 0,
-    300_000,
+    30_000,
   ).then(() => (ticksMs = performance.now() - beganAt));
   for (let pings = 1; ticksMs === 0; pings += 1) {
     pingedAt = performance.now();

@@ -1,6 +1,5 @@
 import { type DueTicks, dueTicks, Interval } from '../../core/calendar/recurrence';
-import { Schedule } from '../../core/calendar/schedule';
-import { TimeZone } from '../../core/calendar/time-zone';
+import { CachedSchedule } from '../../core/calendar/cached-schedule';
 import type { DeliveryEvent } from '../../core/delivery/delivery';
 
 /** An event type for which this process runs a handler. */
@@ -38,10 +37,8 @@ export interface TickPlan {
   };
 }
 
-/** Turns the due schedules of one portion into events. Schedules with the same times share one computation. */
+/** Turns the due schedules of one portion into events. */
 export class TickPlanner {
-  private readonly ticksByTimes = new Map<string, DueTicks>();
-
   /** @param watchedMs for how long this process has watched the schedules without a pause */
   constructor(
     private readonly event: HandledEvent,
@@ -65,10 +62,6 @@ export class TickPlanner {
   private ticksOf({ expression, timeZone, everyMs, nextAt, now }: DueSchedule): DueTicks {
     if (nextAt > now) return { ticks: [], nextAt };
     const times = { first: nextAt, now, watchedMs: this.watchedMs, maxAge: this.event.maxAge };
-    if (everyMs !== null) return dueTicks(new Interval(everyMs), times);
-    const id = `${nextAt} ${now} ${timeZone} ${expression}`;
-    const due = this.ticksByTimes.get(id) ?? dueTicks(new Schedule(expression!, TimeZone.named(timeZone!)), times);
-    this.ticksByTimes.set(id, due);
-    return due;
+    return dueTicks(everyMs === null ? CachedSchedule.of(expression!, timeZone!) : new Interval(everyMs), times);
   }
 }
