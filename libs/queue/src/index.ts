@@ -85,6 +85,8 @@ export {
   succeeded,
   unnamedKind,
   timeoutKind,
+  copyLostReason,
+  isSkipReason,
 } from './core/delivery/outcome';
 export { byId, unfinished, unleased } from './core/delivery/row';
 export {
@@ -108,10 +110,8 @@ export {
 // What is stored for emails and webhooks
 export {
   addressSubject,
-  copyLostReason,
   emailExpiredReason,
   isAddressSubject,
-  isSkipReason,
   type QueuedEmailAccess,
   queuedEmailHandler,
   queuedEmailLabelSql,
@@ -193,6 +193,7 @@ export { passwordProblemOf } from './database/connections/missing-password';
 export {
   NamedSql,
   orderValues,
+  placeholders,
   type Sql,
   type SqlQuery,
   type SqlRunner,

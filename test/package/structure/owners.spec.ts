@@ -44,8 +44,10 @@ const formatsIn = (line: string): string[] =>
 /** The word `handlers` where it names no channel. */
 const otherMeanings: Record<string, string> = {
   'admin/src/api/admin.controller.ts': `@Get('handlers')`,
+  'admin/src/api/api-types.ts': `ProcessView['handlers']`,
   'admin/src/dashboard/view/links.ts': `handlersPath = 'handlers'`,
   'commands/src/commands/handlers.command.ts': `usage = 'handlers'`,
+  'handlers/src/find-handlers.ts': `'name' | 'handlers'`,
   'handlers/src/handler-runner.ts': `ResolvedOptions['handlers']`,
   'handlers/src/handler.decorator.ts': `'handlers' : kind.decorator`,
   'queue/src/channels/registry/unwanted-events.ts': `'channels and handlers' : 'handlers'`,
@@ -56,7 +58,7 @@ const otherMeanings: Record<string, string> = {
 // If this fails, use a function of that file, or add one to it. Migrations are not searched, because they never change.
 test('only handler-rows.ts knows how a handler is stored', () => {
   const found = sources
-    .filter(({ path }) => path !== 'queue/src/core/delivery/handler-rows.ts')
+    .filter(({ path }) => path !== 'queue/src/core/delivery/handler-rows.ts' && !path.endsWith('.generated.ts'))
     .flatMap(({ path, text }) =>
       text
         .replace(otherMeanings[path] ?? '', '')

@@ -12,12 +12,6 @@ export const queuedEmailHandler = 'email-queue';
 /** The reason with which a queued email is skipped after its `expiresAt`. */
 export const emailExpiredReason = 'email_expired';
 
-/** The stored error of an email that has succeeded for its first recipient, but that a further one will never get. */
-export const copyLostReason = 'copy_lost';
-
-/** Whether the stored error of a delivery that has succeeded says that it was skipped. */
-export const isSkipReason = (error: string | null | undefined): boolean => Boolean(error) && error !== copyLostReason;
-
 /** Returns the subject of a queued email's event, given the HMAC of its first address in hexadecimal. */
 export const addressSubject = (digest: string): string => `email-to:${digest}`;
 

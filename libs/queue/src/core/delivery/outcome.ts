@@ -31,6 +31,12 @@ export const committedEarlyKind = 'committed_early';
  */
 export const copyDeferredKind = 'copy_deferred';
 
+/** The stored error of a delivery that has reached its main recipient, but that a further one will never get. */
+export const copyLostReason = 'copy_lost';
+
+/** Whether the stored error of a delivery that has succeeded says that it was skipped. */
+export const isSkipReason = (error: string | null | undefined): boolean => Boolean(error) && error !== copyLostReason;
+
 /** What a receiver has said about a delivery that it accepted. It becomes part of the event for the reactions. */
 export type Receipt = Readonly<Record<string, string | number | null>>;
 

@@ -1,14 +1,21 @@
 import { Injectable } from '@nestjs/common';
 import { Interval } from '../../core/calendar/recurrence';
 import { answerStatement, type GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
+import { numberParameters } from '../../database/connections/named-sql';
 import { Queue } from '../../database/queue';
 import type { Transaction } from '../../database/transaction/caller-transaction';
 import { CallerTransactions } from '../../database/transaction/caller-transactions';
 import { readEventScheduleId, readEventType, readNewSchedule } from './read-schedule';
 
-/** Builds the statement that calls a database function while the transaction of the token `$1` is open. */
-export const guardedScheduleCall = (schema: string, call: string): GuardedStatement =>
-  answerStatement('deliveries_schedule', `SELECT CASE WHEN ${isOpen()} THEN ${schema}.${call}::text END AS answer`);
+/**
+ * Builds the statement that calls a database function while the caller's transaction is open.
+ *
+ * @param parameters the names in `call`, in the order of their values, which follow the transaction's token
+ */
+export function guardedScheduleCall(schema: string, parameters: readonly string[], call: string): GuardedStatement {
+  const sql = `SELECT CASE WHEN ${isOpen('$token')} THEN ${schema}.${call}::text END AS answer`;
+  return answerStatement('deliveries_schedule', numberParameters(['token', ...parameters], sql));
+}
 
 /** Stores and removes the schedules of events, in the caller's transaction. `EventTicker` records their ticks. */
 @Injectable()
@@ -21,9 +28,13 @@ export class EventScheduler {
     private readonly transactions: CallerTransactions,
     { schema }: Queue,
   ) {
-    this.clockStatement = guardedScheduleCall(schema, 'event_schedule_clock($2::text, $3::text)');
-    this.saveStatement = guardedScheduleCall(schema, 'save_event_schedule($2::text::json)');
-    this.removeStatement = guardedScheduleCall(schema, 'remove_event_schedule($2::text, $3::text)');
+    this.clockStatement = guardedScheduleCall(schema, ['type', 'key'], 'event_schedule_clock($type::text, $key::text)');
+    this.saveStatement = guardedScheduleCall(schema, ['row'], 'save_event_schedule($row::text::json)');
+    this.removeStatement = guardedScheduleCall(
+      schema,
+      ['type', 'key'],
+      'remove_event_schedule($type::text, $key::text)',
+    );
   }
 
   /** Stores a schedule, and returns its next tick. That is computed by the database's clock, as all later ones are. */

@@ -46,9 +46,13 @@ export class TickPortions {
     private readonly database: WorkerDatabase,
     private readonly schema: string,
   ) {
-    const take = `take_event_schedules($2::text, $3::text::integer, ${maxPortionBytes})`;
-    this.takeStatement = guardedScheduleCall(schema, take);
-    this.moveStatement = guardedScheduleCall(schema, 'move_event_schedules($2::text, $3::text::json)');
+    const take = `take_event_schedules($type::text, $size::text::integer, ${maxPortionBytes})`;
+    this.takeStatement = guardedScheduleCall(schema, ['type', 'size'], take);
+    this.moveStatement = guardedScheduleCall(
+      schema,
+      ['type', 'moves'],
+      'move_event_schedules($type::text, $moves::text::json)',
+    );
   }
 
   /**

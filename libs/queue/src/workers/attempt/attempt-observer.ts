@@ -5,12 +5,11 @@ import { DeliveriesLogger } from '../../../../options/src';
 import { secondMs, withTimeout } from '../../../../utils/src';
 import { ChannelRegistry } from '../../channels/registry/channel-registry';
 import { KnownHandlers } from '../../channels/registry/known-handlers';
-import { isSkipReason } from '../../core/built-in-channels/email-rows';
 import { tuning } from '../../channels/registry/tuning';
 import type { Delivery } from '../../core/delivery/delivery';
 import { handlerChannels, handlerNameOf } from '../../core/delivery/handler-rows';
 import { durationText } from '../../core/delivery/in-words';
-import { shutdownKind } from '../../core/delivery/outcome';
+import { isSkipReason, shutdownKind } from '../../core/delivery/outcome';
 import { Queue } from '../../database/queue';
 
 /**

@@ -3,8 +3,7 @@
 // without the doubling that early attempts have caused.
 import { milliseconds } from '../../../../options/src';
 import { hourMs, minuteMs } from '../../../../utils/src';
-import { copyLostReason } from '../../core/built-in-channels/email-rows';
-import { copyDeferredKind, type Outcome, type RetryAfter } from '../../core/delivery/outcome';
+import { copyDeferredKind, copyLostReason, type Outcome, type RetryAfter } from '../../core/delivery/outcome';
 import type { AttemptOutcome, DeliveryStatus } from '../../core/delivery/delivery';
 
 /** The times on which the next state of a delivery depends, all by the database's clock. */

@@ -1,7 +1,7 @@
 import { MAX, NIL } from 'uuid';
 import type { DeliveryConditions } from '../../../../deliveries/src';
 import { type ConditionSql, matchesSql, ofTenant } from '../../../../operations/src';
-import { NamedSql, type SqlValues, unfinished, webhooksChannel } from '../../../../queue/src';
+import { NamedSql, placeholders, type SqlValues, unfinished, webhooksChannel } from '../../../../queue/src';
 import { messageIdOf } from '../../core/sign/values';
 import type { CurrentRow, EndpointRow } from '../endpoint/endpoint-store';
 import { smallestUuidAt } from '../log/message-log';
@@ -115,7 +115,7 @@ const selectionValues = (
 function selectionSql(schema: string, limit: string): string {
   const columns = `d.id, d.ordering_key, ${messageOfDeliverySql} AS message`;
   const branches = missedStates.map((state) => {
-    const where = isMissedSql(schema, state, (name) => `$${name}::${filterTypes[name]}`);
+    const where = isMissedSql(schema, state, (name) => `${placeholders([name])}::${filterTypes[name]}`);
     return `
   SELECT '${state}' AS state, d.*
     FROM (${endpointDeliveriesSql(schema, state, columns, { endpoint: '$endpoint', tenant: '$tenant', where, limit })}) d
