@@ -185,10 +185,13 @@ test('the code in each page is part of compiled files', () => {
 });
 
 test('the lines that a diff leaves are part of compiled files', () => {
-  const results = findInPages((text) =>
-    [...text.matchAll(/^```diff\n(?! \/\/ \S+\.ts\n)(.*?)^```$/gms)]
-      .map(([, diff]) => withoutIndent(diff!.replaceAll(/^-.*\n/gm, '').replaceAll(/^\+/gm, '')))
-      .filter((code) => !unindentedCode.some((file) => file.includes(code))),
+  // The changelog's diffs are single lines of users' programs.
+  const results = findInPages((text, page) =>
+    page === 'CHANGELOG.md'
+      ? []
+      : [...text.matchAll(/^```diff\n(?! \/\/ \S+\.ts\n)(.*?)^```$/gms)]
+          .map(([, diff]) => withoutIndent(diff!.replaceAll(/^-.*\n/gm, '').replaceAll(/^\+/gm, '')))
+          .filter((code) => !unindentedCode.some((file) => file.includes(code))),
   );
   expect(results).toEqual([]);
 });
