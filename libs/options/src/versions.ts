@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
  * The version of this package. It is a constant because a bundled application has no package.json for it, and a test
  * compares the two.
  */
-export const libraryVersion = '2.0.0';
+export const libraryVersion = '3.0.0';
 
 /**
  * The lowest supported version of each peer dependency. A test compares the list with package.json, which a bundled
