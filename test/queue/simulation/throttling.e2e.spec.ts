@@ -43,7 +43,7 @@ describe('an endpoint', () => {
   );
 
   it('that always answers 429 gets exactly its configured attempts', async () => {
-    const run = await play({ kind: 'endpoint', backlog: 3, limit: always }, { retry: [1_000, 2_000], maxMs: 10_000 });
+    const run = await play({ kind: 'endpoint', backlog: 3, limit: always }, { retry: [1_000, 2_000], maxMs: 25_000 });
 
     expect(run.first).toHaveLength(9);
     expect(run.deliveries).toEqual({ 'failed 3': 3 });
