@@ -66,7 +66,8 @@ it('records 100,000 due schedules in at most twice the time of one emit, beside 
     async () => (await sleep(200), await database.query(dueSql)).length === 0,
     30_000,
   ).then(() => (ticksMs = performance.now() - beganAt));
-  for (let pings = 1; ticksMs === 0; pings += 1) {
+  const isRecording = (): boolean => ticksMs === 0;
+  for (let pings = 1; isRecording(); pings += 1) {
     pingedAt = performance.now();
     await recorder.emit(pinged());
     await until('the ping has run', () => waitsMs.length === pings);
