@@ -132,6 +132,8 @@ export type Step = { readonly atMs: number; readonly worker?: number } & (
   /** Calls `DeliveryWorkers.wake()`, which scans as a poll does. */
   | { readonly action: 'poll' }
   | { readonly action: 'pause'; readonly lane: string; readonly forMs: number }
+  /** Cancels a running job of a handler, which may run in another process. */
+  | { readonly action: 'cancel'; readonly lane: string }
   | { readonly action: 'setConcurrency'; readonly lane: string; readonly to: number }
   /** Without workers, it runs in the first web server. */
   | { readonly action: 'drain'; readonly forMs: number }

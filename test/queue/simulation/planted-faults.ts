@@ -51,6 +51,14 @@ export const plantedFaults: Record<RuleName, PlantedFault> = {
     plan: backlog(20, { concurrency: 1 }, { steps: [{ atMs: 0, action: 'pause', lane: 'jobs', forMs: 3_000 }] }),
     sql: [{ atMs: 500, text: 'DELETE FROM deliveries.delivery_pauses' }],
   },
+  promptCancels: {
+    plan: backlog(
+      1,
+      { takesMs: 3_000, offIn: [1] },
+      { workers: 2, durationMs: 2_000, steps: [{ atMs: 1_200, action: 'cancel', lane: 'jobs', worker: 1 }] },
+    ),
+    moduleOptions: { listen: false },
+  },
   completeDrains: {
     plan: backlog(
       3,

@@ -29,7 +29,10 @@ const endpointFeatures: readonly Partial<LanePlan>[] = [
 
 /** The plan of a seed. In two of three, the handlers with batches have `batchRetries`. One in three has quick backlogs. */
 export function randomPlan(seed: number): Plan {
-  const plan = { ...randomPlanWithBatches(seed), hasSchedules: seed % 4 === 1 };
+  const plan = withCancels(new Random(`${seed} cancels`), {
+    ...randomPlanWithBatches(seed),
+    hasSchedules: seed % 4 === 1,
+  });
   const batchRetries = seed % 3 > 0;
   const random = new Random(`${seed} tenant rates`);
   const lanes = plan.lanes.map((lane) => withTenantRate(random, lane.jobsPerCall ? { ...lane, batchRetries } : lane));
@@ -60,6 +63,18 @@ function withQuickBacklogs(random: Random, plan: Plan): Plan {
   });
   const step = { atMs: stepAtMs, worker: random.below(plan.workers), ...randomAction(random, 'quick-0') };
   return { ...plan, lanes: [...plan.lanes, ...lanes], steps: [...(plan.steps ?? []), step] };
+}
+
+/** Adds one to three cancels of running jobs. */
+function withCancels(random: Random, plan: Plan): Plan {
+  const handlers = plan.lanes.filter(({ customer }) => !customer);
+  const cancels = times<Step>(1 + random.below(3), () => ({
+    action: 'cancel',
+    atMs: 500 + random.below(7_000),
+    worker: random.below(plan.workers),
+    lane: random.pick(handlers).name,
+  }));
+  return { ...plan, steps: [...(plan.steps ?? []), ...cancels] };
 }
 
 /** Gives dedupe keys to a third of the handlers that can have them. */

@@ -25,6 +25,8 @@ export interface Job {
   firstStartAt?: number;
   /** When its first successful attempt ended. */
   doneAt?: number;
+  /** When an operator's cancel returned. */
+  cancelledAt?: number;
   /** The process of its last attempt. */
   process?: Process;
   /** Its process has died, perhaps before it stored the outcome. */
@@ -203,7 +205,7 @@ export class Ledger {
     this.active.delete(job);
     job.backoffEndsAt = undefined;
     job.lane.lastEndAt = this.now;
-    if (dueInMs === undefined) {
+    if (dueInMs === undefined || job.cancelledAt !== undefined) {
       job.state = 'done';
       job.doneAt ??= this.now;
       job.lane.open.delete(job);

@@ -6,6 +6,7 @@ import {
   DeliveriesModule,
   deliveryEvent,
   DeliveryHandler,
+  type Handling,
   postponed,
   retry,
   skipped,
@@ -44,7 +45,7 @@ export interface ApplicationSettings {
   readonly moduleOptions?: object;
   readonly handlerOptions?: object;
   /** @param otherIds the further jobs of its batch */
-  runJob(id: number, otherIds?: readonly number[]): Promise<Answer>;
+  runJob(id: number, otherIds?: readonly number[], handling?: Handling): Promise<Answer>;
   /** Ends the job's attempt if it is one that calls nobody, and returns whether it is. */
   endsWithoutCall(id: number): boolean;
   around(id: number, run: () => Promise<unknown>): Promise<unknown>;
@@ -127,13 +128,13 @@ function handlerOf(lane: LanePlan, settings: ApplicationSettings): Type {
 
   class Handler {
     @DeliveryHandler(eventOf(lane), options as { name: string })
-    async handle(payloads: Payload | Payload[]) {
+    async handle(payloads: Payload | Payload[], handling: Handling) {
       const ids = [payloads].flat().map((payload) => payload.id);
       const id = ids[0]!;
       if (settings.endsWithoutCall(id)) {
         return lane.withoutCall === 'cancel' ? cancelled('unwanted') : skipped('unwanted');
       }
-      const answer = await settings.runJob(id, ids.slice(1));
+      const answer = await settings.runJob(id, ids.slice(1), handling);
       if (answer.onlyJob !== undefined) {
         return ids.map((each) => (each === answer.onlyJob ? outcomeOf(answer) : undefined));
       }

@@ -1,4 +1,5 @@
 import type { INestApplicationContext } from '@nestjs/common';
+import type { Handling } from 'nest-deliveries';
 import type { Network } from '../driver/network';
 import { outside, type Owner, world } from '../driver/world';
 import { Judge } from '../judge/judge';
@@ -7,6 +8,7 @@ import { rules } from '../judge/rules';
 import { defaults, type Plan } from '../plan';
 import type { Start } from '../report';
 import { type Answer, type ApplicationSettings, startApplication } from './application';
+import type { SingleCall } from './cancel-job';
 
 /** How long the platform takes to replace a process. */
 const replacementMs = 1_000;
@@ -36,6 +38,8 @@ export class Stage {
   readonly ledger: Ledger;
   readonly judge: Judge;
   readonly scripts = new Map<Job, Script>();
+  /** The running calls that a step may cancel. */
+  readonly singleCalls = new Map<Job, SingleCall>();
   readonly starts: Start[] = [];
   readonly logs: string[] = [];
   /** When the traffic began. */
@@ -78,7 +82,7 @@ export class Stage {
         plan: this.plan,
         server: this.network.server,
         worker,
-        runJob: (id, otherIds) => this.runJob(id, otherIds),
+        runJob: (...call) => this.runJob(...call),
         endsWithoutCall: (id) => this.endsWithoutCall(id),
         around: (id, run) => this.runWithMutex(id, run),
         log: (line) => void (expectedLogs.test(line) || this.logs.push(`${Math.round(world.now)} ${name}: ${line}`)),
@@ -116,7 +120,7 @@ export class Stage {
    * The body of every handler and receiver. A batch takes as long as its first job, and has the first mishap among its
    * jobs. That ends the whole call if it is the first job's, or if the handler is transactional.
    */
-  async runJob(id: number, otherIds: readonly number[] = []): Promise<Answer> {
+  async runJob(id: number, otherIds: readonly number[] = [], handling?: Handling): Promise<Answer> {
     const process = world.current as RunningProcess;
     const job = this.ledger.jobs[id]!;
     const others = otherIds.map((otherId) => this.ledger.jobs[otherId]!);
@@ -133,7 +137,11 @@ export class Stage {
     }
     const refusedUntil = this.callApi(job);
     if (script.takesMs > 0) {
-      await world.sleep(mishap === 'postpone' ? Math.min(script.takesMs, 20) : script.takesMs);
+      await new Promise<void>((stop) => {
+        if (handling && others.length === 0) this.singleCalls.set(job, { handling, stop });
+        void world.sleep(mishap === 'postpone' ? Math.min(script.takesMs, 20) : script.takesMs).then(stop);
+      });
+      this.singleCalls.delete(job);
     }
 
     if (refusedUntil === undefined && !mishap) {

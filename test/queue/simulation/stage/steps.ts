@@ -1,6 +1,7 @@
 import { DeliveryDrainer, DeliveryOperations, DeliveryWorkers } from 'nest-deliveries';
 import { world } from '../driver/world';
 import type { Step } from '../plan';
+import { cancelRunningJob } from './cancel-job';
 import type { Stage } from './stage';
 
 /** A pause is stored a moment after the call, so its end is only known this well. */
@@ -42,6 +43,9 @@ export async function takeStep(stage: Stage, step: Step): Promise<string | undef
       lane.pause = { from: world.now, until: beganAt + step.forMs };
       break;
     }
+    case 'cancel':
+      await cancelRunningJob(stage, stage.ledger.lane(step.lane), process);
+      break;
     case 'setConcurrency':
       if (stage.ledger.concurrencyOf(stage.ledger.lane(step.lane), process) > 0) {
         process.concurrency.set(step.lane, { limit: step.to, since: world.now });
