@@ -92,6 +92,8 @@ describe.each<[string, (value: string) => string]>([
     const values = {
       channel: ['parcels'],
       handler: ['crm'],
+      subject: ['ord_3618'],
+      tenant: ['Hooli'],
       lane: ['Depot', 'cust-1: Shop', 'cust-1', 'tracking'],
       error: ['TypeError'],
       destination: ['Grace Hopper'],

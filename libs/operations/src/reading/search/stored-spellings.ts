@@ -85,7 +85,9 @@ export class StoredSpellings {
       if ((await this.finder.list({ [name]: text, limit: 1 })).deliveries.length > 0) continue;
       newest ??= await this.readNewest([{}, { status: 'pending' }, { status: 'failed' }]);
       const recentNames = newest.flatMap(namesOfDelivery[name]).filter((each) => typeof each === 'string');
-      const spelling = chooseSpelling(text, [...allNames, ...recentNames]);
+      // A list shows only the first subject of each event.
+      const subjects = name === 'subject' ? await this.readSubjectsContaining(text) : [];
+      const spelling = chooseSpelling(text, [...allNames, ...recentNames, ...subjects]);
       if (spelling !== text) corrected[name] = spelling;
     }
     return corrected;
