@@ -65,6 +65,8 @@ export const lowestOf11: Readonly<Record<string, string>> = {
   '@nestjs-modules/mailer': '1.11.0',
   '@nestjs/common': '11.0.1',
   '@nestjs/core': '11.0.1',
+  // Earlier versions can no longer be installed.
+  '@nestjs/mail': '1.0.1',
   '@nestjs/schedule': '5.0.0',
   '@nestjs/swagger': '11.0.0',
   nodemailer: '6.10.0',
