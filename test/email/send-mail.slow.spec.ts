@@ -252,7 +252,9 @@ it('refuses an entry without an address only if it is the only one in to', async
   const { send, ended } = await start({ jsonTransport: true }, { letter: (given) => given });
   await send({ to: { name: 'Bob' }, cc: to }, { to, cc: { name: 'Bob', email: 'bob@example.com' } });
   expect(await ended()).toEqual(
-    expect.arrayContaining([{ error: 'invalid_email' }, { error: 'copy_lost' }].map((row) => expect.objectContaining(row))),
+    expect.arrayContaining(
+      [{ error: 'invalid_email' }, { error: 'copy_lost' }].map((row) => expect.objectContaining(row)),
+    ),
   );
 });
 

@@ -349,8 +349,8 @@ export {
   runsSchedule,
   tickType,
 } from './upkeep/schedule/schedule.sql';
-export { intervalText, readEventScheduleId } from './recording/schedule/read-schedule';
-export type { ScheduledEvent, ScheduleOptions } from './recording/schedule/schedule-options';
+export { intervalText, readEventScheduleId } from './recording/record/schedules/read-schedule';
+export type { ScheduledEvent, ScheduleOptions } from './recording/record/schedules/schedule-options';
 export { Ticker } from './upkeep/schedule/ticker';
 
 // A running attempt

@@ -25,7 +25,7 @@ import { DeliveryRecorder } from './recording/record/delivery-recorder';
 import { Enqueuer } from './recording/record/enqueuer';
 import { EventWriter } from './recording/record/event-writer';
 import { QueryInserter } from './recording/record/query-inserter';
-import { EventScheduler } from './recording/schedule/event-scheduler';
+import { EventScheduler } from './recording/record/schedules/event-scheduler';
 import { EventTicker } from './upkeep/schedule/event-ticker';
 import { Ticker } from './upkeep/schedule/ticker';
 import { QueueSeam } from './seam/queue-seam';

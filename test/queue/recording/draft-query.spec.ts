@@ -128,11 +128,10 @@ test.each([
 ])('a query %s the deferred deliveries of its call, according to its own rows', async (_, destination, stored) => {
   const query = draftsFrom(`SELECT ${destination} AS destination, '{"text":"x"}'::jsonb AS payload`);
   letters.fanOut = ({ type }) => (type === 'announced' ? query : [{ ...letter('in order'), orderingKey: 'a' }]);
-  await app.recorder.transaction((tx) =>
-    app.recorder.record(tx, [{ type: 'ordered' }, announced]).catch((error: unknown) => {
-      expect(error).toBeInstanceOf(InvalidDraftError);
-    }),
+  const result = await app.recorder.transaction((tx) =>
+    app.recorder.record(tx, [{ type: 'ordered' }, announced]).catch((error: unknown) => error),
   );
+  expect(result instanceof InvalidDraftError).toBe(stored === 0);
   expect([await count('deliveries'), await count('events')]).toEqual([stored, stored]);
   await fixture.ended();
 });

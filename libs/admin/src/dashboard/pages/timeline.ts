@@ -51,8 +51,9 @@ function attemptEntry(delivery: DeliveryDetail, attempt: AttemptView): TimelineE
     return { at: startedAt, text: `Replaced by the delivery ${error.slice(replacedByPrefix.length)}` };
   }
   if (outcome === 'failed' && isFilteredError(delivery.channel, error)) return { at: startedAt, text: filteredText };
-  if (error === copyLostReason)
+  if (error === copyLostReason) {
     return { at: startedAt, text: 'Succeeded, but a copy was lost', tone: 'warn', durationMs };
+  }
   if (outcome === 'skipped') return { at: startedAt, text: `Skipped: ${error}`, durationMs };
   if (outcome === 'crashed') {
     const activity = isHandler ? 'running' : 'sending';

@@ -7,7 +7,7 @@ import type { WorkerDatabase } from '../../database/connections/worker-database'
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
 import type { StandaloneCalls } from '../../database/transaction/standalone-calls';
 import type { EventWriter } from '../../recording/record/event-writer';
-import { guardedScheduleCall } from '../../recording/schedule/event-scheduler';
+import { guardedScheduleCall } from '../../recording/record/schedules/event-scheduler';
 import { type DueSchedule, type HandledEvent, type TickPlan, TickPlanner } from './tick-planner';
 
 /** The most schedules in one transaction. */

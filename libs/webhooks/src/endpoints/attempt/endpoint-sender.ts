@@ -134,8 +134,9 @@ export class EndpointSender {
     const isAutomatic = trigger === 'schedule' || trigger === 'resent';
     // Only stored deliveries in the format of 0.1.0 have a recipient. They could be addressed to any endpoint.
     const needsSubscription = delivery.recipient === null;
-    if (isAutomatic && needsSubscription && !shipment.is_subscribed)
+    if (isAutomatic && needsSubscription && !shipment.is_subscribed) {
       return endWith(cancelled(webhookErrors.unsubscribed));
+    }
     const endpoint = { ...shipment, type, uuid: delivery.payload.message };
     return continueWith({ delivery, attempt, endpoint, type, trigger, isAutomatic, trustedUntil });
   }

@@ -5,16 +5,16 @@ import {
   integerAsText,
   isObject,
   milliseconds,
-} from '../../../../options/src';
-import { dayMs, minuteMs, secondMs } from '../../../../utils/src';
-import { cronExample, parseSchedule, parseZone, type Refuse, zoneExample } from '../../core/calendar/parse';
-import { Interval } from '../../core/calendar/recurrence';
-import type { Schedule } from '../../core/calendar/schedule';
-import { builtInEventKey } from '../../core/delivery/built-in-event';
-import type { DeliveryEvent } from '../../core/delivery/delivery';
-import { InvalidRequestError } from '../../core/errors';
-import { checkEvent, jsonText, maxPayloadBytes, maxRecipientBytes } from '../record/check-draft';
-import { withGetters } from '../record/instances/with-getters';
+} from '../../../../../options/src';
+import { dayMs, minuteMs, secondMs } from '../../../../../utils/src';
+import { cronExample, parseSchedule, parseZone, type Refuse, zoneExample } from '../../../core/calendar/parse';
+import { Interval } from '../../../core/calendar/recurrence';
+import type { Schedule } from '../../../core/calendar/schedule';
+import { builtInEventKey } from '../../../core/delivery/built-in-event';
+import type { DeliveryEvent } from '../../../core/delivery/delivery';
+import { InvalidRequestError } from '../../../core/errors';
+import { checkEvent, jsonText, maxPayloadBytes, maxRecipientBytes } from '../check-draft';
+import { withGetters } from '../instances/with-getters';
 
 const optionNames = ['key', 'cron', 'timeZone', 'every', 'minInterval', 'payload', 'recipient'];
 /** The most characters in the event type of a schedule, and in its key. */

@@ -1,10 +1,10 @@
 import { Injectable } from '@nestjs/common';
-import { Interval } from '../../core/calendar/recurrence';
-import { answerStatement, type GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
-import { numberParameters } from '../../database/connections/named-sql';
-import { Queue } from '../../database/queue';
-import type { Transaction } from '../../database/transaction/caller-transaction';
-import { CallerTransactions } from '../../database/transaction/caller-transactions';
+import { Interval } from '../../../core/calendar/recurrence';
+import { answerStatement, type GuardedStatement, isOpen } from '../../../database/connections/guarded-statement';
+import { numberParameters } from '../../../database/connections/named-sql';
+import { Queue } from '../../../database/queue';
+import type { Transaction } from '../../../database/transaction/caller-transaction';
+import { CallerTransactions } from '../../../database/transaction/caller-transactions';
 import { readEventScheduleId, readEventType, readNewSchedule } from './read-schedule';
 
 /**

@@ -1,5 +1,5 @@
-import type { Duration } from '../../../../options/src';
-import type { DeliveryEvent } from '../../core/delivery/delivery';
+import type { Duration } from '../../../../../options/src';
+import type { DeliveryEvent } from '../../../core/delivery/delivery';
 
 /** An event from `deliveryEvent` that can have schedules. Its payload has `at`, the planned time of a tick. */
 export interface ScheduledEvent<Payload extends { at: string }> {
