@@ -103,6 +103,22 @@ describe('templates that would be ignored', () => {
     const folder = folderWith({ ...halves('hello', 'Hello'), ...Object.fromEntries(others.map((name) => [name, ''])) });
     expect(checkTemplateFolder(folder, [hello])).toEqual([]);
   });
+
+  it("a folder that only root can read, such as a volume's lost+found, is left alone", () => {
+    const folder = folderWith({ ...halves('hello', 'Hello'), 'lost+found/1': '' });
+    // The tests may run as root, whom no mode stops.
+    const fs = jest.requireActual('node:fs');
+    const { readdirSync } = fs;
+    const spy = jest.spyOn(fs, 'readdirSync').mockImplementation((path) => {
+      if (String(path).endsWith('lost+found')) throw Object.assign(new Error('permission denied'), { code: 'EACCES' });
+      return readdirSync(path);
+    });
+    try {
+      expect(compose(folder)).toBeDefined();
+    } finally {
+      spy.mockRestore();
+    }
+  });
 });
 
 const translated = {

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { EmailTemplateError } from '../errors';
 import { languageTag } from './language';
@@ -54,8 +54,12 @@ function findTemplatesBelow(folder: string, depth = 2): string[] {
   return visibleNamesIn(folder).flatMap((name) => {
     const path = join(folder, name);
     if (halfEndingPattern.test(name)) return path;
-    const isFolder = statSync(path, { throwIfNoEntry: false })?.isDirectory();
-    return isFolder && depth > 0 ? findTemplatesBelow(path, depth - 1) : [];
+    try {
+      return depth > 0 ? findTemplatesBelow(path, depth - 1) : [];
+    } catch {
+      // It is a file, or a folder that this process can't read, such as `lost+found` on a volume.
+      return [];
+    }
   });
 }
 
