@@ -1,5 +1,6 @@
 // Events that a worker could miss with default options, because another application records them.
-import { deliveryEvent } from 'nest-deliveries';
+import { Injectable, type Type } from '@nestjs/common';
+import { deliveryEvent, DeliveryRecorder } from 'nest-deliveries';
 import { ProcessReports } from '../../../libs/queue/src';
 import { Letters } from '../../support/channels/letters';
 import { record } from '../../support/fixture';
@@ -16,9 +17,9 @@ beforeEach(() => void (ran.length = 0));
 
 describe('a job that exits at once', () => {
   /** Starts a job whose timers never send a report, as if it exited after its last `await`. */
-  async function startJob() {
+  async function startJob(providers?: Type[]) {
     const background = jest.spyOn(ProcessReports.prototype, 'continueInBackground').mockImplementation();
-    return fixture.start('job').finally(() => background.mockRestore());
+    return fixture.start('job', providers).finally(() => background.mockRestore());
   }
 
   it('gives the worker the event of its transaction', async () => {
@@ -36,6 +37,38 @@ describe('a job that exits at once', () => {
     await report(worker);
     await fixture.reach(1);
     expect(ran).toEqual(['1']);
+  });
+
+  it.each(['onModuleInit', 'onApplicationBootstrap'])(
+    'gives the worker the event of a transaction in %s',
+    async (hook) => {
+      @Injectable()
+      class Job {
+        constructor(private readonly recorder: DeliveryRecorder) {}
+        async [hook]() {
+          await record({ recorder: this.recorder }, paid('1'));
+          // A start that fails sends no further report either.
+          throw new Error('exit');
+        }
+      }
+      const worker = await fixture.start('worker', [crm]);
+      // The fixture closes the job, which an exit wouldn't.
+      jest.spyOn(ProcessReports.prototype, 'beforeApplicationShutdown').mockResolvedValueOnce();
+      await expect(startJob([Job])).rejects.toThrow('exit');
+      await report(worker);
+      await fixture.reach(1);
+      expect(ran).toEqual(['1']);
+    },
+  );
+
+  it("gives the event of a transaction that overlaps the worker's first start with its next run", async () => {
+    const job = await startJob();
+    const worker = await fixture.start('worker', [crm]);
+    await record(job, paid('1'));
+    await record(await startJob(), paid('2'));
+    await report(worker);
+    await fixture.reach(2);
+    expect(ran.toSorted()).toEqual(['1', '2']);
   });
 });
 
@@ -80,6 +113,17 @@ describe('a channel class', () => {
     await next.recorder.emit([letters, paid('ignored')]);
     await report(next);
     await fixture.reach(1);
+    expect(await firstLine(fixture.database)).not.toContain('misses events');
+  });
+
+  it('is no problem for events that a job recorded before the channel existed', async () => {
+    const job = await fixture.start('job');
+    await job.recorder.emit(letters);
+    await job.close();
+    await fixture.advance('8h');
+    const shop = await fixture.start('shop', [Letters]);
+    await fixture.advance('16m');
+    await report(shop);
     expect(await firstLine(fixture.database)).not.toContain('misses events');
   });
 

@@ -249,7 +249,8 @@ const describeMissingChannel = ({ channel, home, recorder, type, since }: Missin
   problem: `Channel ${quoteName(channel)} of ${quoteName(home)} does not get the events ${quoteName(type)} that ${describeRecorder(home, recorder)}`,
   action:
     "Import its module where the events are recorded, with run: [] if that process shouldn't send. Then record the " +
-    "missed events again, because a channel can't be replayed.",
+    "missed events again, because a channel can't be replayed. If they aren't meant for this channel, nothing takes " +
+    'them, so give them a handler or stop recording them.',
   since: epochSecondsToDate(since),
   channel,
 });

@@ -29,8 +29,10 @@ export function findMissingChannels(facts: MismatchFacts, overlapSeconds: number
   const { now, processes, builds, subscribed } = facts;
   const handledTypes = new Set([...Object.values(builds).flat(), ...subscribed].map(({ type }) => type));
   const unwanted = processes.flatMap((process) =>
-    Object.entries(process.recorded).flatMap(([type, { first, ignoredBy }]) =>
-      ignoredBy && !handledTypes.has(type) ? { process, type, ignoredBy, first: process.startedAt + first } : [],
+    Object.entries(process.recorded).flatMap(([type, { first, last, ignoredBy }]) =>
+      ignoredBy && !handledTypes.has(type)
+        ? { process, type, ignoredBy, first: process.startedAt + first, last: process.startedAt + last }
+        : [],
     ),
   );
   const newest = new Map(processes.map((process) => [process.application, process]));
@@ -42,8 +44,10 @@ export function findMissingChannels(facts: MismatchFacts, overlapSeconds: number
   return [...classes].flatMap((channel) => {
     const sender = processes.find(({ channels }) => channels.includes(channel))!;
     return [...newest.keys()].flatMap((recorder) => {
+      // Events from before the channel's first start were not meant for it.
       const missed = unwanted.filter(
-        ({ process, ignoredBy }) => process.application === recorder && !ignoredBy.includes(channel),
+        ({ process, ignoredBy, last }) =>
+          process.application === recorder && !ignoredBy.includes(channel) && last >= sender.startedAt,
       );
       const current = missed.find(({ process }) => isCurrent(process));
       if (!current) return [];

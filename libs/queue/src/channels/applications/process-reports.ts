@@ -131,6 +131,8 @@ export class ProcessReports implements BeforeApplicationShutdown {
   private readonly lastRecordedAt = new Map<string, number>();
   /** The reports that recording has waited for, by event type or by the destination of a handler. */
   private readonly awaitedReports = new Map<string, Promise<unknown>>();
+  /** The read of the stored handlers, if a startup hook has recorded an event. */
+  private earlyHandlersRead: Promise<unknown> | undefined;
   /** The channels that this process has drained. Reports list them as sent, even without workers. */
   private readonly drainedChannels = new Set<string>();
   /** The end of the chain of reports, which the next report waits for. */
@@ -321,7 +323,19 @@ export class ProcessReports implements BeforeApplicationShutdown {
    * handler, and a job may exit before a timer sends it.
    */
   awaitReportForHandlers(events: readonly { readonly type: string }[]): Promise<unknown> | undefined {
-    return this.awaitReportOnce(events.flatMap(({ type }) => this.handlers.unsubscribedElsewhere(type)));
+    const awaitReport = (): Promise<unknown> | undefined =>
+      this.awaitReportOnce(events.flatMap(({ type }) => this.handlers.unsubscribedElsewhere(type)));
+    if (!this.isStarting || !this.queue.start.hasTables) return awaitReport();
+    this.earlyHandlersRead ??= withTimeout(recordedTypeTimeoutMs, this.readStoredHandlers());
+    return this.earlyHandlersRead.then(awaitReport);
+  }
+
+  /** Reads the handlers of all applications before the first report does. That report logs an error, so this doesn't. */
+  private readStoredHandlers(): Promise<void> {
+    return this.database
+      .rows<{ stored: StoredHandler[] }>(`SELECT ${this.queue.schema}.stored_handlers() AS stored`)
+      .then(([row]) => this.handlers.updateStored(row!.stored))
+      .catch(() => undefined);
   }
 
   /**
