@@ -1,6 +1,11 @@
 // Compares the address table with the IANA Special-Purpose Address Registries, given as the two CSV files that IANA
 // publishes: node scripts/compare-registries.mjs <ipv4.csv> <ipv6.csv>. Exits with code 1 if they differ.
 import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+
+const require = createRequire(import.meta.url);
+require('./ts-hook.cjs');
+const { ipv4Table, ipv6Table } = require('../libs/outbound-http/src/address-policy/address-tables.ts');
 
 const files = process.argv.slice(2);
 if (files.length !== 2) {
@@ -29,12 +34,10 @@ for (const file of files) {
   }
 }
 
-// Read the generated document instead of the table, so that no build is needed. A test keeps them in sync.
-const document = readFileSync(new URL('../docs/generated/address-table.md', import.meta.url), 'utf8');
-const table = new Map();
-for (const [, block, name, verdict] of document.matchAll(/^\| `([^`]+)` \| (.*?) \| (.*?) \|/gm)) {
-  if (!name.endsWith('†')) table.set(block, { name, verdict });
-}
+// Blocks without a date of allocation aren't from the registries.
+const table = new Map(
+  [...ipv4Table, ...ipv6Table].filter(({ allocated }) => allocated !== '—').map((row) => [row.block, row]),
+);
 
 const state = (reachable) => (reachable ? 'globally reachable' : 'not globally reachable');
 const found = [];
@@ -44,11 +47,12 @@ for (const [block, { name, reachable }] of registries) {
 for (const [block, { name }] of table) {
   if (!registries.has(block)) found.push(`gone from the registries: ${block} (${name})`);
 }
-for (const [block, { verdict }] of table) {
+for (const [block, { registry: verdict }] of table) {
   const row = registries.get(block);
   // The embedded address decides about translation ranges, regardless of their row.
-  if (row && !verdict.startsWith('as the IPv4') && row.reachable !== (verdict === 'allowed')) {
-    found.push(`changed: ${block} is ${state(row.reachable)} by the registry, and ${verdict} by the table`);
+  if (row && verdict !== 'embedded-ipv4' && row.reachable !== (verdict === 'allowed')) {
+    const ours = row.reachable ? `refused as ${verdict}` : verdict;
+    found.push(`changed: ${block} is ${state(row.reachable)} by the registry, and ${ours} by the table`);
   }
 }
 
