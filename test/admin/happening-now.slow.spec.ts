@@ -1,12 +1,14 @@
 import { DeliveryOperations } from 'nest-deliveries';
+import { ChannelNames } from '../../libs/operations/src/reading/channels/channel-names';
 import { addBallast, type Columns, ofHandler, retrying } from '../support/database/ballast';
 import { handlerOf, orderPaid } from '../support/handlers/handlers';
 import { scriptedChannel } from '../support/channels/scripted-channel';
 import { compileDeliveriesApp } from '../support/deliveries-app';
 import { useApp } from '../support/fixture';
 import { ServedPage } from '../support/operators/served-page';
+import { forgetCaches } from './support/kept-tables';
 
-const { database, onCleanup } = useApp({ database: 'shared' });
+const { database, keep, share } = useApp({ database: 'shared' });
 
 afterEach(() =>
   database.truncate(
@@ -14,8 +16,8 @@ afterEach(() =>
   ),
 );
 
-/** Starts a dashboard without workers. Each test has a new one, because pages are cached. */
-async function serve(): Promise<{ open: (path: string) => Promise<ServedPage>; operations: DeliveryOperations }> {
+/** A dashboard whose workers are never woken. */
+const dashboard = share(async () => {
   const handlers = ['checkout', 'archive'].map((name) => handlerOf(orderPaid, { name }));
   const module = await compileDeliveriesApp(
     database.url,
@@ -27,8 +29,14 @@ async function serve(): Promise<{ open: (path: string) => Promise<ServedPage>; o
   );
   const app = module.createNestApplication({ logger: false, forceCloseConnections: true });
   await app.listen(0, '127.0.0.1');
-  onCleanup(() => app.close());
-  const root = `${await app.getUrl()}/admin/deliveries/`;
+  return { app: keep(app), root: `${await app.getUrl()}/admin/deliveries/` };
+});
+
+/** Returns the dashboard with empty caches, so that it shows the rows that the test has written. */
+function freshDashboard(): { open: (path: string) => Promise<ServedPage>; operations: DeliveryOperations } {
+  const { app, root } = dashboard();
+  forgetCaches(app);
+  app.get(ChannelNames)['storedNames'].forget();
   return { open: (path) => ServedPage.open(root + path), operations: app.get(DeliveryOperations) };
 }
 
@@ -58,7 +66,7 @@ it('puts a handler that fails now before an old failure, and gives only the firs
   await addBallast(database, { ...ofHandler('archive'), ...failedAgo('21 days') }, 0, 1);
   await addBallast(database, { ...ofHandler('checkout'), ...retrying }, 0, 50);
   await markDown('handlers', `VALUES ('checkout')`, '10 minutes');
-  const { open, operations } = await serve();
+  const { open, operations } = freshDashboard();
 
   const page = await open('now');
 
@@ -81,7 +89,7 @@ it.each([
   await addBallast(database, { ...ofHandler('checkout'), ...retrying }, 0, 50);
   await markDown('handlers', `VALUES ('checkout')`, '10 minutes');
 
-  expect(await (await serve()).operations.situation()).toMatchObject({ handler: first });
+  expect(await freshDashboard().operations.situation()).toMatchObject({ handler: first });
 });
 
 it.each([
@@ -97,7 +105,7 @@ it.each([
     INSERT INTO deliveries.delivery_outages (channel, lane, since, until, error)
     VALUES ('handlers', 'archive', ${ago('20 minutes')}, now(), 'TypeError')`);
 
-  const situation = await (await serve()).operations.situation();
+  const situation = await freshDashboard().operations.situation();
 
   expect(situation.handler).toBe(first);
   expect([situation, ...situation.further]).toContainEqual(
@@ -110,7 +118,7 @@ it('calls a handler failing while it fails, even if it once gave up', async () =
   await addBallast(database, { ...ofHandler('checkout'), ...retrying }, 0, 50);
   await markDown('handlers', `VALUES ('checkout')`, '10 minutes');
 
-  const page = await (await serve()).open('handler?name=checkout');
+  const page = await freshDashboard().open('handler?name=checkout');
 
   expect(badges(page)[0]).toBe('bad Failing');
 });
@@ -127,7 +135,7 @@ it.each([
   await database.query(`
     INSERT INTO deliveries.delivery_receivers (channel, lane, last_success_at)
     SELECT 'parcels', 'fine ' || n, now() FROM generate_series(1, 150) n`);
-  const { open, operations } = await serve();
+  const { open, operations } = freshDashboard();
 
   for (const path of ['receivers', 'receivers?failing=true', 'receiver?channel=parcels']) {
     const page = await open(path);
@@ -144,7 +152,7 @@ it.each([
 ])('says who has refused an email with %s, as the page of the delivery does', async (error, sentence) => {
   const email = { ...ofHandler('receipt'), channel: `'email.handlers'` };
   await addBallast(database, { ...email, ...failedAgo('5 minutes', error) }, 0, 1);
-  const { open } = await serve();
+  const { open } = freshDashboard();
 
   const { heading } = await open('now');
 
@@ -155,7 +163,7 @@ it.each([
 it('shows the age of a delivery, and its time with the zone', async () => {
   await addBallast(database, { ...ofHandler('archive'), ...failedAgo('23 hours') }, 0, 1);
   await addBallast(database, { ...retrying, waiting_since: ago('23 hours') }, 0, 1);
-  const { open } = await serve();
+  const { open } = freshDashboard();
 
   expect((await open('messages?status=failed')).rows('Deliveries')[0]).toMatch(/ 23 h ago .*\d\d:\d\d UTC$/);
   expect((await open('now')).rows('Channels')[0]).toMatch(/Oldest from .*\d\d:\d\d UTC \(23 h ago\)/);
@@ -164,7 +172,7 @@ it('shows the age of a delivery, and its time with the zone', async () => {
 it('has the same number in the heading of a list and on its tab', async () => {
   await addBallast(database, { status: `'succeeded'`, settled_at: 'at', payload: `'{}'` }, 0, 5_018);
 
-  const page = await (await serve()).open('messages');
+  const page = await freshDashboard().open('messages');
 
   expect(page.text).toMatch(/^5,018 deliveries .*All 5,018 /);
 });
@@ -178,7 +186,7 @@ it('begins rows with what tells them apart, and links subjects to their story', 
     INSERT INTO deliveries.delivery_subjects (event_id, delivery_id, kind, name)
     SELECT event_id, '00000000-0000-0000-0000-000000000000', 'subject', 'ord&' || row_number() OVER (ORDER BY settled_at)
       FROM deliveries.deliveries`);
-  const { open } = await serve();
+  const { open } = freshDashboard();
   const firstWords = (page: ServedPage): string[] => page.rows('Deliveries').map((row) => row.split(' ')[0]!);
 
   const page = await open('messages');

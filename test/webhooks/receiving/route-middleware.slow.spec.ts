@@ -81,11 +81,13 @@ type Routes = Parameters<ReturnType<MiddlewareConsumer['apply']>['forRoutes']>[0
 
 type Middleware = (request: any, response: any, next: () => void) => unknown;
 
+const passOn: Middleware = (_request, _response, next) => next();
+
 async function start(
   platform: Platform,
   routes: Routes,
   addRoutes?: (instance: any) => void,
-  middleware: Middleware = (_request, _response, next) => next(),
+  middleware: Middleware = passOn,
 ) {
   let passedCount = 0;
   @Module({ controllers: [Hooks], providers: [Payments] })
@@ -125,6 +127,15 @@ async function start(
     return request;
   }
   return { server: app.getHttpServer(), post, send, stall, passedCount: () => passedCount };
+}
+
+let currentMiddleware = passOn;
+const onExpress = fixture.share(() => start('express', Hooks, undefined, (...given) => currentMiddleware(...given)));
+
+/** Puts a middleware in front of the controller of the shared application, and returns that application. */
+function behind(middleware: Middleware) {
+  currentMiddleware = middleware;
+  return onExpress();
 }
 
 describe.each(firstInCi(platforms))('on %s', (platform) => {
@@ -224,7 +235,7 @@ describe('a body whose Content-Length shows no reason to refuse it', () => {
     { name: 'wrongly compressed', wire: Buffer.from('no gzip'), encoding: 'gzip', status: '400' },
   ])('and that is $name', ({ wire, encoding = 'identity', isChunked, status }) => {
     it('reaches a middleware that answers whole, and is refused behind one that passes it on', async () => {
-      const { send } = await start('express', Hooks);
+      const { send } = behind(passOn);
       const headers = { 'content-type': 'text/plain', 'content-encoding': encoding };
       const body = () => (isChunked ? Readable.from([wire]) : wire);
 
@@ -240,7 +251,7 @@ describe('a middleware in front of a route on Express', () => {
   const note = Buffer.from(JSON.stringify({ note: 'x'.repeat(largeLength) }));
 
   it('can answer before a body has arrived that no parser wants', async () => {
-    const { stall } = await start('express', Hooks, undefined, (_request, response) => response.sendStatus(403));
+    const { stall } = behind((_request, response) => response.sendStatus(403));
 
     const request = await stall('text/plain');
 
@@ -251,7 +262,7 @@ describe('a middleware in front of a route on Express', () => {
 
   it.each(['text/plain', 'application/json'])('hears that an aborted upload of %s has closed', async (type) => {
     const open = new Set<unknown>();
-    const { server, send, stall } = await start('express', Hooks, undefined, (request, response, next) => {
+    const { server, send, stall } = behind((request, response, next) => {
       if (request.headers['content-length'] === '10') open.add(response);
       response.once('close', () => open.delete(response));
       next();
@@ -268,7 +279,7 @@ describe('a middleware in front of a route on Express', () => {
   });
 
   it('decides with request.rawBody which bytes are verified', async () => {
-    const { send } = await start('express', Hooks, undefined, (request, _response, next) => {
+    const { send } = behind((request, _response, next) => {
       request.rawBody = Buffer.from(request.body.note, 'base64');
       next();
     });
@@ -279,7 +290,7 @@ describe('a middleware in front of a route on Express', () => {
   });
 
   it('can read later what the parser has skipped, and gets no second copy of what it has read', async () => {
-    const { post } = await start('express', Hooks, undefined, async (request, response) => {
+    const { post } = behind(async (request, response) => {
       await new Promise(setImmediate);
       const piped = await buffer(request.pipe(new PassThrough()));
       response.send(`${piped.length} bytes`);
@@ -289,7 +300,7 @@ describe('a middleware in front of a route on Express', () => {
   });
 
   it('runs before a parsed request has closed', async () => {
-    const { post } = await start('express', Hooks, undefined, (request, response) => response.json(request.closed));
+    const { post } = behind((request, response) => response.json(request.closed));
 
     expect(await post('partner', 5)).toBe('false');
   });
@@ -298,7 +309,7 @@ describe('a middleware in front of a route on Express', () => {
     ['chunked', json, () => Readable.from([note])],
     ['compressed', { ...json, 'content-encoding': 'gzip' }, () => gzipSync(note)],
   ])('passes on a large webhook that is %s', async (_, headers, body) => {
-    const { send } = await start('express', Hooks);
+    const { send } = behind(passOn);
 
     expect(await send('partner', { ...headers, ...sign(note) }, body())).toBe('verified 150000');
     expect(await send('partner', { ...headers, ...sign(Buffer.from('other')) }, body())).toBe('401');
@@ -327,7 +338,7 @@ describe('a middleware in front of a route on Express', () => {
   });
 
   it('can watch a body that no parser wants', async () => {
-    const { send } = await start('express', Hooks, undefined, (request, _response, next) => {
+    const { send } = behind((request, _response, next) => {
       request.body = { note: 'watched' };
       request.on('data', () => undefined);
       next();
@@ -348,7 +359,7 @@ describe('a middleware in front of a route on Express', () => {
   });
 
   it('finds request.rawBody and request.body for a large webhook, and only the bytes of a malformed one', async () => {
-    const { send } = await start('express', Hooks, undefined, (request, response) =>
+    const { send } = behind((request, response) =>
       response.send(`${request.body?.note.length} in ${request.rawBody.length} bytes`),
     );
 

@@ -1,40 +1,33 @@
 import { explain, type Situation } from 'nest-deliveries';
 import { plainLine } from '../../../../libs/operations/src';
 import { QueueState } from '../../../../libs/operations/src/judging/situation/queue-state';
-import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
+import { resetQueue } from '../../../support/database/reset-queue';
+import { useApp } from '../../../support/fixture';
 import type { TestReceiver } from '../../../support/receiver';
 import { flushReports } from '../../../support/reports';
 import { SenderApp } from '../../../support/webhooks/sender-app';
 
-let database: TestDatabase;
-let stage: SenderApp;
+const { database, keep, share } = useApp({ database: 'shared' });
+const stage = share(async () => keep(await SenderApp.start(database.url)));
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-  stage = await SenderApp.start(database.url);
-});
-
-afterEach(async () => {
-  await stage.close();
-  await database.drop();
-});
+afterEach(() => resetQueue(stage().app));
 
 /** Customers with an endpoint each, at one receiver. */
 async function customers(prefix: string, count: number): Promise<{ tenants: string[]; receiver: TestReceiver }> {
-  const receiver = await stage.receiver();
+  const receiver = await stage().receiver();
   const tenants = Array.from({ length: count }, (_, nth) => (count === 1 ? prefix : `${prefix}-${nth}`));
-  for (const tenant of tenants) await stage.webhooks.of(tenant).create({ url: receiver.url });
+  for (const tenant of tenants) await stage().webhooks.of(tenant).create({ url: receiver.url });
   return { tenants, receiver };
 }
 
 async function send(tenants: readonly string[], count: number, type = 'order.paid'): Promise<void> {
-  for (const tenant of tenants) await stage.publish(tenant, type, count);
-  await stage.tester.drain();
+  for (const tenant of tenants) await stage().publish(tenant, type, count);
+  await stage().tester.drain();
 }
 
 /** Moves what has happened so far into the past. Retries stay where they are. */
 async function letPass(interval: string): Promise<void> {
-  await flushReports(stage.app);
+  await flushReports(stage().app);
   const earlier = (...columns: string[]): string =>
     columns.map((column) => `${column} = ${column} - interval '${interval}'`).join();
   await database.query(`
@@ -45,9 +38,9 @@ async function letPass(interval: string): Promise<void> {
 }
 
 async function firstLine(): Promise<Situation & { headline: string; details: string }> {
-  await flushReports(stage.app);
-  stage.app.get(QueueState).forget();
-  const situation = await stage.operations.situation();
+  await flushReports(stage().app);
+  stage().app.get(QueueState).forget();
+  const situation = await stage().operations.situation();
   const { headline, details } = explain(situation);
   const timeless = (text: string): string => text.replaceAll(/\d{4}-\d\d-\d\d \d\d:\d\d UTC/g, '<time>');
   return { ...situation, headline: timeless(plainLine(headline)), details: timeless(plainLine(details)) };
@@ -65,7 +58,7 @@ it('names the event type and the status that a receiver rejects, whichever messa
     ...rejects,
     details: 'It accepted another delivery at <time>. 25 deliveries are stuck; everyone else is fine.',
   });
-  expect(await stage.operations.count(line.messages!)).toMatchObject({ count: 25 });
+  expect(await stage().operations.count(line.messages!)).toMatchObject({ count: 25 });
   await send(tenants, 4, 'order.refunded');
   await letPass('5 minutes');
   expect(await firstLine()).toMatchObject({ ...rejects, waiting: 29 });
@@ -104,7 +97,7 @@ it('stays calm about endpoints that always fail, also while the others are idle,
     await letPass(interval);
     expect(await firstLine()).toMatchObject({ ...calm, headline: '8 receivers of webhooks keep failing', further: [] });
   }
-  expect(await stage.operations.receivers({ channel: 'webhooks', failing: true })).toHaveLength(8);
+  expect(await stage().operations.receivers({ channel: 'webhooks', failing: true })).toHaveLength(8);
   hooli.receiver.answer(() => 503);
   await send(['hooli'], 3);
   await letPass('5 minutes');

@@ -8,15 +8,13 @@ import {
   type Operation,
 } from 'nest-deliveries';
 import { Client } from 'pg';
+import { useApp } from '../../../support/fixture';
 import { handlerOf } from '../../../support/handlers/handlers';
 import { until } from '../../../support/until';
 import { ServedPage } from '../../../support/operators/served-page';
 import { startDashboardApp } from '../../../support/operators/dashboard-app';
 import { runCommand } from '../../../support/operators/commands';
-import { by, countsWith, importAsked, Notices, noticeSent, rowRead, useImports } from './support';
-
-const fixture = useImports();
-const { emit, split, row } = fixture;
+import { by, countsWith, importAsked, Notices, noticeSent, rowRead, useImports, useSharedImports } from './support';
 
 const laterOnes = (length: number): string[] => Array.from({ length }, (_, n) => `later ${n}`);
 
@@ -28,29 +26,31 @@ async function finished(operations: DeliveryOperations, begun: Promise<Operation
   });
 }
 
-/** Two imports of three rows each. The first row fails once, and each other one records a notice that stays pending. */
-async function twoImports() {
-  const rows = row(async ({ n }, { attempt }) => {
-    if (n === 0) {
-      return attempt === 1 ? failed('bad_row') : undefined;
-    }
-    await emit(noticeSent({ to: [`later ${n}`] }));
-    return undefined;
-  });
-  const { operations } = await fixture.startWith([split(), rows, Notices]);
-  const eventId = await emit(importAsked({ rows: 3 }));
-  const otherId = await emit(importAsked({ rows: 3 }));
-  await fixture.reach(6);
-  await fixture.reach(2, 'failed');
-  const found = async (filter: DeliveryFilter): Promise<string[]> => {
-    const { deliveries } = await operations.list(filter);
-    expect(await operations.count(filter)).toEqual({ count: deliveries.length, capped: false });
-    return deliveries.map(({ destination, status }) => `${destination} ${status}`).toSorted();
-  };
-  return { operations, eventId, otherId, found };
-}
-
 describe('the condition eventId', () => {
+  const fixture = useSharedImports();
+  const { emit, withRow } = fixture;
+
+  /** Two imports of three rows each. The first row fails once, and each other one records a notice that stays pending. */
+  async function twoImports() {
+    const { operations } = withRow(async ({ n }, { attempt }) => {
+      if (n === 0) {
+        return attempt === 1 ? failed('bad_row') : undefined;
+      }
+      await emit(noticeSent({ to: [`later ${n}`] }));
+      return undefined;
+    });
+    const eventId = await emit(importAsked({ rows: 3 }));
+    const otherId = await emit(importAsked({ rows: 3 }));
+    await fixture.reach(6);
+    await fixture.reach(2, 'failed');
+    const found = async (filter: DeliveryFilter): Promise<string[]> => {
+      const { deliveries } = await operations.list(filter);
+      expect(await operations.count(filter)).toEqual({ count: deliveries.length, capped: false });
+      return deliveries.map(({ destination, status }) => `${destination} ${status}`).toSorted();
+    };
+    return { operations, eventId, otherId, found };
+  }
+
   it('selects the deliveries of an event and of all that followed from it, together with other conditions', async () => {
     const { operations, eventId, otherId, found } = await twoImports();
     expect(await found({ eventId })).toEqual([
@@ -90,7 +90,7 @@ describe('the condition eventId', () => {
   });
 
   it('refuses a bulk action whose eventId is undefined, because it would change all other events too', async () => {
-    const { operations } = await fixture.startWith([Notices]);
+    const { operations } = withRow();
     const conditions = { eventId: undefined, status: 'pending' } as const;
     await expect(operations.begin('cancel', conditions, by)).rejects.toThrow(/eventId.* must not be undefined/);
     await expect(operations.preview('cancel', conditions)).rejects.toThrow(InvalidRequestError);
@@ -113,6 +113,11 @@ describe('the condition eventId', () => {
     await finished(operations, operations.restore(cancel.id, by));
     expect(await found(conditions)).toHaveLength(2);
   });
+});
+
+describe('the condition eventId, with other handlers or options,', () => {
+  const fixture = useImports();
+  const { emit, row } = fixture;
 
   it('leaves out of a bulk action what is recorded after its beginning', async () => {
     const recordsLater = row(async () => void (await emit(noticeSent({ to: ['later 2'] }))));
@@ -158,7 +163,7 @@ describe('the condition eventId', () => {
 });
 
 /** The dashboard, with an event of 1,200 pending and two ended deliveries, and another event beside it. */
-async function largeNotice() {
+async function largeNotice(fixture: ReturnType<typeof useApp>) {
   const app = await startDashboardApp(fixture.database.url, { providers: [Notices] });
   fixture.onCleanup(() => app.close());
   const recorder = app.nest.get(DeliveryRecorder);
@@ -169,9 +174,11 @@ async function largeNotice() {
   return { ...app, eventId, recorder };
 }
 
-describe('operators', () => {
+describe('operators, while deliveries change,', () => {
+  const fixture = useApp();
+
   it('select by event in the admin API', async () => {
-    const { url, eventId } = await largeNotice();
+    const { url, eventId } = await largeNotice(fixture);
     const call = async (path: string, body?: object): Promise<[number, any]> => {
       const headers = { cookie: 'operator=anna', 'content-type': 'application/json' };
       const post = body && { method: 'POST', body: JSON.stringify(body) };
@@ -188,8 +195,21 @@ describe('operators', () => {
     expect((await cancel(eventId))[1]).toMatchObject({ expected: 1_200 });
   });
 
+  it('reach the list by searching for an event with more deliveries than fit into an address', async () => {
+    const { url, recorder } = await largeNotice(fixture);
+    const { eventId } = await recorder.emit(noticeSent({ to: laterOnes(600) }));
+    expect((await ServedPage.open(`${url}search?q=${eventId}`)).headline).toBe('600 deliveries');
+  });
+});
+
+describe('operators', () => {
+  const fixture = useApp({ database: 'shared' });
+  const shared = fixture.share(() => largeNotice(fixture));
+
+  afterEach(() => jest.restoreAllMocks());
+
   it('select by event on the command line', async () => {
-    const { eventId } = await largeNotice();
+    const { eventId } = shared();
     const run = (...args: string[]) => runCommand(args, fixture.database.url);
     expect((await run('list', '--event-id', eventId, '--count')).stdout).toMatch(/^1,?202\b/);
     expect((await run('cancel', '--event-id', eventId, '--status', 'pending', '--dry-run')).stdout).toMatch(
@@ -207,7 +227,7 @@ describe('operators', () => {
   });
 
   it("reach an event's list from its story, from a delivery, and through the filter form", async () => {
-    const { url, eventId, operations } = await largeNotice();
+    const { url, eventId, operations } = shared();
     const { entries } = await operations.story('the notice');
     expect(entries).toMatchObject([
       { omitted: 1_102, counts: { pending: 1_200, succeeded: 1, failed: 1, cancelled: 0 } },
@@ -226,14 +246,8 @@ describe('operators', () => {
     expect([refused.status, refused.headline]).toEqual([400, 'Check the filter']);
   });
 
-  it('reach the list by searching for an event with more deliveries than fit into an address', async () => {
-    const { url, recorder } = await largeNotice();
-    const { eventId } = await recorder.emit(noticeSent({ to: laterOnes(600) }));
-    expect((await ServedPage.open(`${url}search?q=${eventId}`)).headline).toBe('600 deliveries');
-  });
-
   it('read how many deliveries are not shown if counting them takes too long', async () => {
-    const { url } = await largeNotice();
+    const { url } = shared();
     const query = Reflect.get(Client.prototype, 'query');
     jest.spyOn(Client.prototype, 'query').mockImplementation(function (this: Client, ...given: any[]) {
       const isCount = String(given[0].text).includes('counts.*');

@@ -27,14 +27,15 @@ import {
   pictureFound,
   rowRead,
   useImports,
+  useSharedImports,
 } from './support';
 
-const fixture = useImports();
-const { emit, split, row } = fixture;
+describe('eventProgress', () => {
+  const fixture = useSharedImports();
+  const { emit, withRow } = fixture;
 
-describe('what eventProgress counts', () => {
   it('counts each delivery of a channel under one status', async () => {
-    const { operations } = await fixture.startWith([Notices]);
+    const { operations } = withRow();
     const eventId = await emit(noticeSent({ to: ['ada', 'bob', 'skips', 'fails', 'later 1', 'later 2'] }));
     await emit(noticeSent({ to: ['later, of another event'] }));
     await fixture.reach(3);
@@ -51,6 +52,82 @@ describe('what eventProgress counts', () => {
     expect((await operations.eventProgress(eventId, 'notices')).hasEnded).toBe(true);
   });
 
+  it('follows the events of named handlers to any depth, and into channels', async () => {
+    const depth = 150;
+    const { operations } = withRow(
+      async ({ n }) => void (await emit(n < depth ? rowRead({ n: n + 1 }) : noticeSent({ to: ['ada'] }))),
+    );
+    const eventId = await emit(rowRead({ n: 1 }));
+    expect((await endedProgress(operations, eventId, ['row', 'notices'])).counts).toEqual({
+      row: countsWith({ succeeded: depth }),
+      notices: countsWith({ succeeded: 1 }),
+    });
+  });
+
+  it('has an entry for a name without deliveries, and counts a repeated name once', async () => {
+    const { operations } = withRow();
+    const eventId = await emit(importAsked({ rows: 0 }));
+    expect((await endedProgress(operations, eventId, ['split', 'row', 'split'])).counts).toEqual({
+      split: countsWith({ succeeded: 1 }),
+      row: countsWith(),
+    });
+  });
+
+  it('throws for names that would read as ended, and lists the known ones', async () => {
+    const { operations } = withRow();
+    const eventId = await emit(importAsked({ rows: 1 }));
+    await fixture.reach(2);
+    const known = 'Known names: notices, row, split.';
+    const cases: [names: unknown, ...words: string[]][] = [
+      [[], 'got none', known],
+      [undefined, 'got none', known],
+      ['', 'got none', known],
+      [['split', undefined], 'got none', known],
+      [['split', 'rows'], 'got "rows" (did you mean "row"?)', known],
+      ['Split', 'did you mean "split"', known],
+      ['split,row', 'got "split,row"', known],
+      ['split (import_asked)', known],
+      ['constructor', known],
+      ...['handlers', 'email.handlers', 'handlers.incoming'].map((name): [unknown, string, string] => [
+        ['split', name],
+        'Name each handler',
+        known,
+      ]),
+      [[Notices], 'must be the name of a handler or a channel'],
+      [null, 'must be the name of a handler or a channel'],
+      ['a\0b', 'names'],
+      ['row', 'must include a handler of the event "import_asked", got row. Add the handler that records their events'],
+    ];
+    for (const [names, ...words] of cases) {
+      const error = await operations.eventProgress(eventId, names as string).catch((thrown: unknown) => thrown);
+      expect(error).toBeInstanceOf(InvalidRequestError);
+      for (const part of words) {
+        expect(String(error)).toContain(part);
+      }
+    }
+  });
+
+  it('throws a timeout when PostgreSQL cancels its statement, whose limit is 30 seconds', async () => {
+    const { operations } = withRow();
+    const eventId = await emit(noticeSent({ to: [] }));
+    const locker = new Client({ connectionString: fixture.database.url });
+    await locker.connect();
+    fixture.onCleanup(() => locker.end());
+    await locker.query('BEGIN; LOCK deliveries.delivery_causes');
+    const refusal = operations.eventProgress(eventId, 'notices').catch((error: unknown) => error);
+    // A cancel has the same error code as statement_timeout, and saves the wait.
+    const cancelSql = `SELECT pg_cancel_backend(pid) FROM pg_stat_activity
+      WHERE datname = current_database() AND wait_event_type = 'Lock' AND query LIKE '%RECURSIVE walk%'`;
+    await until('the statement waits', async () => (await fixture.database.query(cancelSql)).length);
+    expect(await refusal).toBeInstanceOf(RequestTimeoutError);
+    expect(String(await refusal)).toContain('30 s');
+  });
+});
+
+describe('what eventProgress counts', () => {
+  const fixture = useImports();
+  const { emit, split, row } = fixture;
+
   it.each([false, true])('tells a skip from a success after a retry (transactional: %s)', async (transactional) => {
     const flaky = row(
       ({ n }, { attempt }) => {
@@ -64,20 +141,6 @@ describe('what eventProgress counts', () => {
     const { operations } = await fixture.startWith([split(), flaky]);
     const { counts } = await endedProgress(operations, await emit(importAsked({ rows: 3 })), ['split', 'row']);
     expect(counts.row).toEqual(countsWith({ succeeded: 2, skipped: 1 }));
-  });
-
-  it('follows the events of named handlers to any depth, and into channels', async () => {
-    const depth = 150;
-
-    const next = row(
-      async ({ n }) => void (await emit(n < depth ? rowRead({ n: n + 1 }) : noticeSent({ to: ['ada'] }))),
-    );
-    const { operations } = await fixture.startWith([next, Notices]);
-    const eventId = await emit(rowRead({ n: 1 }));
-    expect((await endedProgress(operations, eventId, ['row', 'notices'])).counts).toEqual({
-      row: countsWith({ succeeded: depth }),
-      notices: countsWith({ succeeded: 1 }),
-    });
   });
 
   it('neither waits for other handlers nor follows their events', async () => {
@@ -139,15 +202,6 @@ describe('what eventProgress counts', () => {
     expect((await endedProgress(operations, eventId, 'receipt')).counts.receipt).toEqual(countsWith({ succeeded: 1 }));
   });
 
-  it('has an entry for a name without deliveries, and counts a repeated name once', async () => {
-    const { operations } = await fixture.startWith([split(), row(), Notices]);
-    const eventId = await emit(importAsked({ rows: 0 }));
-    expect((await endedProgress(operations, eventId, ['split', 'row', 'split'])).counts).toEqual({
-      split: countsWith({ succeeded: 1 }),
-      row: countsWith(),
-    });
-  });
-
   it('reports a channel without deliveries as ended, also in a process without that channel', async () => {
     const sender = await fixture.startWith([Notices], {}, 'sender');
     const eventId = await emit(noticeSent({ to: [] }));
@@ -163,6 +217,9 @@ describe('what eventProgress counts', () => {
 });
 
 describe('a delivery that latestOnly has replaced', () => {
+  const fixture = useImports();
+  const { emit, split, row } = fixture;
+
   it('counts as its successor, and waits for what the successor records', async () => {
     const [rowMayEnd, pictureMayEnd] = [gate(), gate()];
     const ran: number[] = [];
@@ -218,6 +275,9 @@ describe('a delivery that latestOnly has replaced', () => {
 });
 
 describe('hasEnded', () => {
+  const fixture = useImports();
+  const { emit, split, row } = fixture;
+
   it('stays false while a cancelled attempt may record events, and then waits for those', async () => {
     const [started, mayRecord] = [gate(), gate()];
     const slow = row(async () => {
@@ -279,6 +339,9 @@ describe('hasEnded', () => {
 });
 
 describe('deleted deliveries', () => {
+  const fixture = useImports();
+  const { emit, split, row } = fixture;
+
   it('are counted after a purge, whatever their name', async () => {
     const survey = handlerOf(noticeSent, { name: 'survey', delay: '7d', recipient: () => ({ accountId: 'later 1' }) });
     const { operations, recorder } = await fixture.startWith([Notices, survey]);
@@ -325,6 +388,9 @@ describe('deleted deliveries', () => {
 });
 
 describe('mistakes', () => {
+  const fixture = useImports();
+  const { emit, split, row } = fixture;
+
   it('throws for an event that is not stored', async () => {
     const { operations, recorder } = await fixture.startWith([row(undefined, { delay: '1h' })]);
     const eventId = await emit(rowRead({ n: 1 }));
@@ -344,40 +410,6 @@ describe('mistakes', () => {
     expect(await refusal(` "${eventId.toUpperCase()}"\n`)).toMatchObject({ hasEnded: true });
   });
 
-  it('throws for names that would read as ended, and lists the known ones', async () => {
-    const { operations } = await fixture.startWith([split(), row(), Notices]);
-    const eventId = await emit(importAsked({ rows: 1 }));
-    await fixture.reach(2);
-    const known = 'Known names: notices, row, split.';
-    const cases: [names: unknown, ...words: string[]][] = [
-      [[], 'got none', known],
-      [undefined, 'got none', known],
-      ['', 'got none', known],
-      [['split', undefined], 'got none', known],
-      [['split', 'rows'], 'got "rows" (did you mean "row"?)', known],
-      ['Split', 'did you mean "split"', known],
-      ['split,row', 'got "split,row"', known],
-      ['split (import_asked)', known],
-      ['constructor', known],
-      ...['handlers', 'email.handlers', 'handlers.incoming'].map((name): [unknown, string, string] => [
-        ['split', name],
-        'Name each handler',
-        known,
-      ]),
-      [[Notices], 'must be the name of a handler or a channel'],
-      [null, 'must be the name of a handler or a channel'],
-      ['a\0b', 'names'],
-      ['row', 'must include a handler of the event "import_asked", got row. Add the handler that records their events'],
-    ];
-    for (const [names, ...words] of cases) {
-      const error = await operations.eventProgress(eventId, names as string).catch((thrown: unknown) => thrown);
-      expect(error).toBeInstanceOf(InvalidRequestError);
-      for (const part of words) {
-        expect(String(error)).toContain(part);
-      }
-    }
-  });
-
   it('knows the handlers of its own process in a startup hook', async () => {
     let progress: EventProgress | undefined;
     @Injectable()
@@ -394,21 +426,5 @@ describe('mistakes', () => {
     }
     await fixture.startWith([split(), row(), Seeder], { run: [] });
     expect(progress?.counts).toEqual({ split: countsWith({ pending: 1 }), row: countsWith() });
-  });
-
-  it('throws a timeout when PostgreSQL cancels its statement, whose limit is 30 seconds', async () => {
-    const { operations } = await fixture.startWith([Notices]);
-    const eventId = await emit(noticeSent({ to: [] }));
-    const locker = new Client({ connectionString: fixture.database.url });
-    await locker.connect();
-    fixture.onCleanup(() => locker.end());
-    await locker.query('BEGIN; LOCK deliveries.delivery_causes');
-    const refusal = operations.eventProgress(eventId, 'notices').catch((error: unknown) => error);
-    // A cancel has the same error code as statement_timeout, and saves the wait.
-    const cancelSql = `SELECT pg_cancel_backend(pid) FROM pg_stat_activity
-      WHERE datname = current_database() AND wait_event_type = 'Lock' AND query LIKE '%RECURSIVE walk%'`;
-    await until('the statement waits', async () => (await fixture.database.query(cancelSql)).length);
-    expect(await refusal).toBeInstanceOf(RequestTimeoutError);
-    expect(String(await refusal)).toContain('30 s');
   });
 });

@@ -17,6 +17,7 @@ import {
 import { handlerOf } from '../../../support/handlers/handlers';
 import { useApplications } from '../../../support/handlers/named-applications';
 import type { DeliveriesApp, TestOptions } from '../../../support/deliveries-app';
+import { useApp } from '../../../support/fixture';
 import { until } from '../../../support/until';
 
 export interface Row {
@@ -81,6 +82,14 @@ export function endedProgress<Name extends string>(
   });
 }
 
+type RowHandler = (row: Row, handling: Handling) => unknown;
+
+/** Records one event for each row. */
+const splitHandler = (app: () => DeliveriesApp): Type =>
+  handlerOf(importAsked, { name: 'split', transactional: true }, async ({ rows }) => {
+    await app().recorder.emit(Array.from({ length: rows }, (_, n) => rowRead({ n })));
+  });
+
 /**
  * A new database for each test, with the steps of an import. Handlers record through the application that was started
  * last.
@@ -95,12 +104,30 @@ export function useImports() {
       newest = await fixture.start(name, providers, options);
       return newest;
     },
-    /** Records one event for each row. */
-    split: (): Type =>
-      handlerOf(importAsked, { name: 'split', transactional: true }, async ({ rows }) => {
-        await newest.recorder.emit(Array.from({ length: rows }, (_, n) => rowRead({ n })));
-      }),
-    row: (run?: (row: Row, handling: Handling) => unknown, options: Partial<DeliveryHandlerOptions<Row>> = {}): Type =>
+    split: (): Type => splitHandler(() => newest),
+    row: (run?: RowHandler, options: Partial<DeliveryHandlerOptions<Row>> = {}): Type =>
       handlerOf(rowRead, { name: 'row', ...options }, run),
   });
+}
+
+/** One application with `split`, `row` and `Notices` for the tests of a block. Deliveries are deleted after each test. */
+export function useSharedImports() {
+  const fixture = useApp({ database: 'shared' });
+  let runRow: RowHandler | undefined;
+  const emit = async (event: DeliveryEvent): Promise<string> => (await app().recorder.emit(event)).eventId;
+  const row = handlerOf(rowRead, { name: 'row' }, (...given) => runRow?.(...given));
+  const app: () => DeliveriesApp = fixture.share(() => fixture.start([splitHandler(() => app()), row, Notices]));
+
+  afterEach(async () => {
+    await until('the handlers have returned', () => app().workers.inFlight === 0);
+    await fixture.database.truncate('deliveries.deliveries, deliveries.events, deliveries.delivery_operations');
+  });
+
+  /** Sets what the handler `row` does, and returns the application. */
+  function withRow(run?: RowHandler): DeliveriesApp {
+    runRow = run;
+    return app();
+  }
+
+  return { ...fixture, emit, withRow };
 }

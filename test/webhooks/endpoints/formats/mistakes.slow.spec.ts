@@ -191,8 +191,12 @@ describe('a format that stays broken', () => {
 });
 
 describe('legacyHeaders', () => {
-  async function sendWith(legacyHeaders: () => unknown) {
-    const sender = await start({ legacyHeaders: legacyHeaders as LegacyHeaders });
+  let returnedHeaders: object | undefined;
+  const shared = useSharedSender({ legacyHeaders: (() => returnedHeaders) as LegacyHeaders });
+  // The log names the option only once a minute, so each mistake needs its own application.
+  const startWith = (legacyHeaders: () => unknown) => start({ legacyHeaders: legacyHeaders as LegacyHeaders });
+
+  async function sendThrough(sender: SenderApp) {
     const customer = await sender.customer({ headers: { 'X-Team': 'theirs' } });
     const errors = logged('error');
     const message = await customer.publish();
@@ -209,7 +213,8 @@ describe('legacyHeaders', () => {
     ],
     [undefined, { 'x-team': 'theirs' }],
   ])('merges %j regardless of case, and our headers win', async (returned, expected) => {
-    const { receiver, secret, errors } = await sendWith(() => returned);
+    returnedHeaders = returned;
+    const { receiver, secret, errors } = await sendThrough(shared());
 
     const { body, headers } = receiver.arrivals[0]!;
     expect(headers).toMatchObject(expected);
@@ -223,7 +228,7 @@ describe('legacyHeaders', () => {
     ['returns a value that cannot be sent', () => ({ 'X-Shop': 'canary Łódź' }), /legacyHeaders.*"X-Shop"/],
     ['sets Host', () => ({ Host: 'canary' }), /legacyHeaders.*"Host"/],
   ])('is retried without harm to the endpoint if it %s', async (_, legacyHeaders, cause) => {
-    const { own, id, receiver, errors, message } = await sendWith(legacyHeaders);
+    const { own, id, receiver, errors, message } = await sendThrough(await startWith(legacyHeaders));
 
     expect(receiver.arrivals).toEqual([]);
     expect((await withAttempt(own, message)).endpoints).toMatchObject([
@@ -235,7 +240,7 @@ describe('legacyHeaders', () => {
   });
 
   it('is left out with an error in the log if it is async, as the standard signature may be enough', async () => {
-    const { receiver, errors } = await sendWith(rejected);
+    const { receiver, errors } = await sendThrough(await startWith(rejected));
 
     expect(receiver.arrivals).toHaveLength(1);
     expect(errors).toEqual([expect.stringMatching(/legacyHeaders returned a promise/)]);

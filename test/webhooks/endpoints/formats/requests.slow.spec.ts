@@ -15,8 +15,47 @@ import {
   withAttempt,
 } from './support';
 
+type Unsigned = Pick<FormatMessage, 'data' | 'endpoint' | 'createdAt'>;
+
+class Meddling {
+  readonly prefix = 'v1';
+  filter(message: Unsigned) {
+    Object.assign(message.data, { n: 'changed' });
+    Object.assign(message.endpoint.metadata, { v: 'changed' });
+    message.createdAt.setTime(0);
+    return true;
+  }
+  body({ data, endpoint, createdAt }: Unsigned) {
+    return JSON.stringify([this.prefix, data, endpoint.metadata, createdAt.getTime() > 0]);
+  }
+}
+
+const watchedHeaders = jest.fn(() => ({}));
+const overridingHeaders = ({ attempt, test }: FormatMessage) => ({
+  'content-TYPE': 'application/x-www-form-urlencoded',
+  'USER-AGENT': 'Acme/1',
+  'x-api-key': 'ours',
+  'X-Attempt': attempt,
+  'X-Test': test ? 'yes' : undefined,
+});
+/** One test gives this format its headers. */
+const growing = { body: acme.body };
+
 const { start } = useFormats();
-const shared = useSharedSender({ formats: { acme, plain: { body: acme.body }, signed: { headers: acme.headers } } });
+const shared = useSharedSender({
+  formats: {
+    acme,
+    plain: { body: acme.body },
+    signed: { headers: acme.headers },
+    watched: { body: acme.body, headers: watchedHeaders },
+    echo: { body: (message) => JSON.stringify(message) },
+    meddling: new Meddling(),
+    own: { headers: overridingHeaders },
+    token: { headers: ({ secret }) => ({ 'X-Secret': secret }) },
+    growing,
+  },
+});
+const withoutFormats = useSharedSender({});
 
 describe('the body', () => {
   it('is the one of the format in a send, a test and the log of messages', async () => {
@@ -37,7 +76,7 @@ describe('the body', () => {
   });
 
   it('is shown for any endpoint in an application without formats, also a removed one', async () => {
-    const sender = await start({});
+    const sender = withoutFormats();
     const { own, id, publish } = await sender.customer();
     const message = await publish();
     await own.remove(id);
@@ -75,16 +114,15 @@ describe('the body', () => {
     ['other JSON', () => '[ {"shop": "a"} ]'],
     ['the usual envelope', () => JSON.stringify({ type: 'order.paid', timestamp: new Date(), data: { shop: 'a' } })],
   ])('is sent unchanged if it was published as bytes of %s, and data is its parsed JSON', async (_, make) => {
-    const headers = jest.fn(() => ({}));
-    const sender = await start({ formats: { acme: { body: acme.body, headers } } });
-    const { own, tenant, receiver } = await sender.customer({ format: 'acme' });
+    const sender = shared();
+    const { own, tenant, receiver } = await sender.customer({ format: 'watched' });
     const body = make();
 
     const id = await publishMessage(sender, tenant, { body: Buffer.from(body) });
     await sender.tester.drain();
 
     expect(bodiesAt(receiver)).toEqual([body]);
-    expect(headers).toHaveBeenLastCalledWith(expect.objectContaining({ id, body, data: JSON.parse(body) }));
+    expect(watchedHeaders).toHaveBeenLastCalledWith(expect.objectContaining({ id, body, data: JSON.parse(body) }));
     expect((await own.message(id)).body).toBe(body);
   });
 
@@ -101,7 +139,7 @@ describe('the body', () => {
   });
 
   it('stays the same in a retry, and follows a changed URL or metadata', async () => {
-    const sender = await start({ formats: { echo: { body: (message) => JSON.stringify(message) } } });
+    const sender = shared();
     const { own, id, tenant, receiver, publish } = await sender.customer({ format: 'echo', metadata: { v: '1' } });
     receiver.answer(() => 500);
 
@@ -160,20 +198,7 @@ describe('the body', () => {
 });
 
 it('each function gets its own copy of the message, and a method gets its object', async () => {
-  type Unsigned = Pick<FormatMessage, 'data' | 'endpoint' | 'createdAt'>;
-  class Meddling {
-    readonly prefix = 'v1';
-    filter(message: Unsigned) {
-      Object.assign(message.data, { n: 'changed' });
-      Object.assign(message.endpoint.metadata, { v: 'changed' });
-      message.createdAt.setTime(0);
-      return true;
-    }
-    body({ data, endpoint, createdAt }: Unsigned) {
-      return JSON.stringify([this.prefix, data, endpoint.metadata, createdAt.getTime() > 0]);
-    }
-  }
-  const sender = await start({ formats: { meddling: new Meddling() } });
+  const sender = shared();
   const { receiver, publish } = await sender.customer({ format: 'meddling', metadata: { v: '1' } });
 
   await publish();
@@ -197,14 +222,7 @@ describe('the headers', () => {
   });
 
   it("override the customer's, Content-Type and User-Agent in any case, with numbers as text", async () => {
-    const headers = ({ attempt, test }: FormatMessage) => ({
-      'content-TYPE': 'application/x-www-form-urlencoded',
-      'USER-AGENT': 'Acme/1',
-      'x-api-key': 'ours',
-      'X-Attempt': attempt,
-      'X-Test': test ? 'yes' : undefined,
-    });
-    const sender = await start({ formats: { own: { headers } } });
+    const sender = shared();
     const customer = await sender.customer({ format: 'own', headers: { 'X-Api-Key': 'theirs', 'X-Team': 'a' } });
     customer.receiver.answer(() => 500);
 
@@ -227,7 +245,7 @@ describe('the headers', () => {
   });
 
   it('have no values in the details of a failed attempt', async () => {
-    const sender = await start({ formats: { token: { headers: ({ secret }) => ({ 'X-Secret': secret }) } } });
+    const sender = shared();
     const { own, receiver, publish } = await sender.customer({ format: 'token', secret: 'the-customers-secret' });
     receiver.answer(() => 500);
 
@@ -240,8 +258,7 @@ describe('the headers', () => {
   });
 
   it('come beside our signature if the format had none when the endpoint was created', async () => {
-    const growing = { body: acme.body };
-    const sender = await start({ formats: { growing } });
+    const sender = shared();
     const { secret, receiver, publish } = await sender.customer({ format: 'growing' });
 
     Object.assign(growing, { headers: acme.headers });
@@ -306,7 +323,7 @@ describe('a secret of a format with headers', () => {
 
 describe('a secret without a format', () => {
   it('can be chosen at a rotation, and a repeat with another secret is another rotation', async () => {
-    const sender = await start({});
+    const sender = withoutFormats();
     const { own, id, receiver, publish } = await sender.customer();
     const [one, two] = [1, 2].map(() => `whsec_${randomBytes(32).toString('base64')}`);
 
@@ -323,7 +340,7 @@ describe('a secret without a format', () => {
   });
 
   it('is refused in another form, with a pointer to formats that customers do not get', async () => {
-    const sender = await start({});
+    const sender = withoutFormats();
     const given = { url: (await sender.receiver()).url, secret: randomUUID() };
 
     await expect(sender.webhooks.of('a').create(given)).rejects.toThrow(/whsec_.*endpoints\.formats/);
@@ -331,7 +348,7 @@ describe('a secret without a format', () => {
   });
 
   it('gets one warning if it looks like hexadecimal text, which would sign with other bytes', async () => {
-    const sender = await start({});
+    const sender = withoutFormats();
     const warnings = logged('warn');
 
     await sender.customer({ secret: `whsec_${randomBytes(32).toString('base64')}` });
@@ -358,7 +375,7 @@ describe('the format of an endpoint', () => {
   });
 
   it('is refused in an application without formats', async () => {
-    const own = (await start({})).webhooks.of('acme');
+    const own = withoutFormats().webhooks.of('acme');
 
     await expect(own.create({ url: 'http://127.0.0.1/', format: 'json' })).rejects.toMatchObject({ field: 'format' });
 

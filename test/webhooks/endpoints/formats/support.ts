@@ -38,9 +38,13 @@ export function useFormats() {
   };
 }
 
-/** One application with its own database for all tests of a block. Each customer is a new tenant, so nothing is emptied. */
+/**
+ * One application with its own database for all tests of a block. Each customer is a new tenant. Without workers,
+ * pending deliveries are deleted between tests, because the next drain would send them.
+ */
 export function useSharedSender(endpoints: EndpointOptions, options: SenderAppOptions = {}): () => SenderApp {
   const { database, keep, share } = useApp({ database: 'shared' });
+  if (!options.workers) afterEach(() => database.query(`DELETE FROM deliveries.deliveries WHERE status = 'pending'`));
   return share(async () =>
     keep(await SenderApp.start(database.url, { ...options, webhooks: { endpoints, ...options.webhooks } })),
   );

@@ -100,6 +100,9 @@ const wrappedJson: Middleware = (...given) => express.json()(...given);
 const any = { type: '*/*', limit: '1mb' };
 const keepRaw = (request: object, _: unknown, rawBody: Buffer) => Object.assign(request, { rawBody });
 
+const noMiddleware: Middleware[] = [];
+const dataAndEnd = [withEvents];
+
 interface Row {
   readonly only?: readonly Platform[];
   readonly host?: Host;
@@ -121,18 +124,18 @@ const rows: Record<string, Row> = {
     use: [wrappedJson, withEvents],
     collectors: 1,
   },
-  'data and end': { use: [withEvents], collectors: 1 },
+  'data and end': { use: dataAndEnd, collectors: 1 },
   'a rawBody of text': { use: [asText] },
   'raw-body': { use: [collecting((request) => require('raw-body')(request))], collectors: 1 },
   'for await': { use: [collecting(buffer)], collectors: 1 },
   'several readers in turn': { use: [withPipe, waiting, withEvents, withPipe, collecting(buffer)], collectors: 4 },
   'a listener that does not wait': { use: [counting, waiting] },
   'serverless-http, REST API': { host: lambda(serverlessHttp, '1.0') },
-  'serverless-http, HTTP API, data and end': { host: lambda(serverlessHttp, '2.0'), use: [withEvents], collectors: 1 },
+  'serverless-http, HTTP API, data and end': { host: lambda(serverlessHttp, '2.0'), use: dataAndEnd, collectors: 1 },
   '@codegenie/serverless-express': { only: ['express'], host: lambda(serverlessExpress, '1.0') },
   '@fastify/aws-lambda': { only: ['fastify'], host: lambda(fastifyLambda, '2.0') },
   'a host that offers the bytes again': { host: likeVercel },
-  'that host, then data and end': { host: likeVercel, use: [withEvents], collectors: 1 },
+  'that host, then data and end': { host: likeVercel, use: dataAndEnd, collectors: 1 },
   'a host that parses and keeps rawBody': { host: behindParser(express.text({ ...any, verify: keepRaw })) },
   'a host that leaves a Buffer as the body': { host: behindParser(express.raw(any)) },
 };
@@ -167,28 +170,42 @@ const rowsOf = (platform: Platform) =>
       (only?.includes(platform) ?? true) && (isLongRun || platform === 'express' || onOthersInCi.includes(name)),
   );
 
+/** Groups the rows by their middleware, because rows that differ only in their host can share an application. */
+function groupsOf(platform: Platform) {
+  const groups = new Map<Middleware[], [string, Row][]>();
+  for (const [name, row] of rowsOf(platform)) {
+    const { use = noMiddleware } = row;
+    groups.set(use, [...(groups.get(use) ?? []), [name, row]]);
+  }
+  return [...groups].map(([use, group]) => [use.length, use, group] as const);
+}
+
 describe.each(platforms)('on %s', (platform) => {
-  it.each(rowsOf(platform))(
-    'stores the exact bytes, and refuses forged and oversized bodies, behind %s',
-    async (name, { host = node, use = [], collectors = 0 }) => {
-      const post = host(await start(platform, { main: (app) => use.forEach((each) => app.use(each)) }));
-      const large = Buffer.from(jsonOf(limit + 1));
-      for (const path of paths) {
-        for (const [index, [body, headers, wire = body]] of requestsTo(path, name).entries()) {
-          collected = [];
-          const status = await answered(post(path, wire, fromGitHub(body, { ...headers })));
-          expect({ path, index, status }).toEqual({ path, index, status: 200 });
-          expect(collected).toEqual(Array(collectors).fill(base64(wire)));
+  describe.each(groupsOf(platform))('with %i middleware', (_, use, group) => {
+    const app = fixture.share(() => start(platform, { main: (main) => use.forEach((each) => main.use(each)) }));
+
+    it.each(group)(
+      'stores the exact bytes, and refuses forged and oversized bodies, behind %s',
+      async (name, { host = node, collectors = 0 }) => {
+        const post = host(app());
+        const large = Buffer.from(jsonOf(limit + 1));
+        for (const path of paths) {
+          for (const [index, [body, headers, wire = body]] of requestsTo(path, name).entries()) {
+            collected = [];
+            const status = await answered(post(path, wire, fromGitHub(body, { ...headers })));
+            expect({ path, index, status }).toEqual({ path, index, status: 200 });
+            expect(collected).toEqual(Array(collectors).fill(base64(wire)));
+          }
+          expect(await answered(post(path, json, fromGitHub('{}')))).toBe(401);
+          expect(await answered(post(path, large, fromGitHub(large), true))).toBe(413);
         }
-        expect(await answered(post(path, json, fromGitHub('{}')))).toBe(401);
-        expect(await answered(post(path, large, fromGitHub(large), true))).toBe(413);
-      }
-      await fixture.ended();
-      expect(handled.toSorted()).toEqual(
-        paths.flatMap((path) => requestsTo(path, name).map(([body]) => base64(body))).toSorted(),
-      );
-    },
-  );
+        await fixture.ended();
+        expect(handled.toSorted()).toEqual(
+          paths.flatMap((path) => requestsTo(path, name).map(([body]) => base64(body))).toSorted(),
+        );
+      },
+    );
+  });
 
   it('lets raw-body finish behind a listener that has emptied the stream', async () => {
     const hasty: Middleware = (request, _, next) => request.once('data', () => next());
@@ -197,29 +214,33 @@ describe.each(platforms)('on %s', (platform) => {
     expect(collected).toEqual(paths.map(() => base64(json)));
   });
 
-  it('rests while the sender of a refused body keeps its request open', async () => {
-    const app = await start(platform);
-    const arrived = once(app.getHttpServer(), 'request');
-    const sent = httpRequest(`${await app.getUrl()}${paths[0]}`, {
-      method: 'POST',
-      headers: { 'content-length': limit + 1 },
-    });
-    sent.on('error', () => undefined).write('{');
-    await once(sent, 'response');
-    const listen = jest.spyOn((await arrived)[0], 'on');
-    await sleep(50);
-    expect(listen).not.toHaveBeenCalled();
-    sent.destroy();
-  });
+  describe('without middleware', () => {
+    const shared = fixture.share(() => start(platform));
 
-  it('gives a controller its parsed body on other hosts', async () => {
-    const app = await start(platform);
-    for (const host of [likeVercel, lambda(serverlessHttp, '2.0'), behindParser(express.json({ verify: keepRaw }))]) {
-      expect(await answered(host(app)('/own/parsed', json, fromGitHub(json)))).toBe(201);
-    }
-    const value = { name: 'Zoë é', total: 1 };
-    // The parsers of @nestjs/platform-node keep the Buffer that serverless-http leaves as the body, on every route.
-    expect(parsed).toEqual([value, platform === 'node' ? json : value, value]);
+    it('rests while the sender of a refused body keeps its request open', async () => {
+      const app = shared();
+      const arrived = once(app.getHttpServer(), 'request');
+      const sent = httpRequest(`${await app.getUrl()}${paths[0]}`, {
+        method: 'POST',
+        headers: { 'content-length': limit + 1 },
+      });
+      sent.on('error', () => undefined).write('{');
+      await once(sent, 'response');
+      const listen = jest.spyOn((await arrived)[0], 'on');
+      await sleep(50);
+      expect(listen).not.toHaveBeenCalled();
+      sent.destroy();
+    });
+
+    it('gives a controller its parsed body on other hosts', async () => {
+      const app = shared();
+      for (const host of [likeVercel, lambda(serverlessHttp, '2.0'), behindParser(express.json({ verify: keepRaw }))]) {
+        expect(await answered(host(app)('/own/parsed', json, fromGitHub(json)))).toBe(201);
+      }
+      const value = { name: 'Zoë é', total: 1 };
+      // The parsers of @nestjs/platform-node keep the Buffer that serverless-http leaves as the body, on every route.
+      expect(parsed).toEqual([value, platform === 'node' ? json : value, value]);
+    });
   });
 
   it.each<[string, Host]>([
