@@ -255,6 +255,6 @@ describe('the filter tenant', () => {
   });
 
   it('is refused for a channel without handlers', async () => {
-    await expect(count({ channel: 'webhooks', tenant: 'acme' })).rejects.toThrow('only the deliveries of handlers');
+    await expect(count({ channel: 'webhooks', tenant: 'acme' })).rejects.toThrow('a channel that has no handlers');
   });
 });

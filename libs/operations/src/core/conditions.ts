@@ -339,7 +339,7 @@ export function checkConditions(conditions: DeliveryConditions): void {
     optionalText(conditions[name], name);
   }
   if (conditions.tenant !== undefined && conditions.channel !== undefined && !hasHandlers(conditions.channel)) {
-    throw new InvalidRequestError('tenant', 'selects only the deliveries of handlers. For other channels, use lane');
+    throw new InvalidRequestError('tenant', 'cannot be combined with a channel that has no handlers. Use lane there');
   }
   for (const name of ['from', 'until', 'createdAfter', 'createdBefore'] as const) {
     optionalInstant(conditions[name], name);
