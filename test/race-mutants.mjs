@@ -5,7 +5,7 @@
 export const mutants = [
   {
     rule: 'A claim skips locked rows',
-    file: 'libs/queue/src/workers/claim/claim.sql.ts',
+    file: 'libs/queue/src/workers/claim/plain.sql.ts',
     test: 'test/queue/upkeep/change/retry-and-cancel.slow.spec.ts',
     changes: [['LIMIT $slots FOR UPDATE SKIP LOCKED', 'LIMIT $slots FOR UPDATE']],
   },
@@ -64,13 +64,13 @@ export const mutants = [
   },
   {
     rule: 'A claim is given back only while its token holds the delivery',
-    file: 'libs/queue/src/workers/claim/claim.sql.ts',
+    file: 'libs/queue/src/workers/claim/after-claim.sql.ts',
     test: 'test/queue/races/settle.slow.spec.ts',
     changes: [[' AND g.token = d.claim_token', '']],
   },
   {
     rule: 'Only the first unfinished delivery of a key is claimed',
-    file: 'libs/queue/src/workers/claim/heads.sql.ts',
+    file: 'libs/queue/src/workers/claim/head-candidates.sql.ts',
     test: 'test/queue/channels/order/blocked-keys.slow.spec.ts',
     changes: [['AND ${condition}', 'AND ${condition} AND d.due_at <= now()']],
   },

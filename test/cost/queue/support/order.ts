@@ -1,5 +1,5 @@
 import { escapeLiteral } from 'pg';
-import { giveBackSql } from '../../../../libs/queue/src/workers/claim/claim.sql';
+import { giveBackSql } from '../../../../libs/queue/src/workers/claim/after-claim.sql';
 import { Claimer } from '../../../../libs/queue/src/workers/claim/claimer';
 import { noLimits, withClosedMembers } from '../../../../libs/queue/src/workers/claim/limits';
 import { ScanCursor } from '../../../../libs/queue/src/workers/claim/scan-cursor';

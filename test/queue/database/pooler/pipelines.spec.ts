@@ -1,5 +1,5 @@
 import { Client } from 'pg';
-import { waitingSql } from '../../../../libs/queue/src/workers/claim/claim.sql';
+import { waitingSql } from '../../../../libs/queue/src/workers/claim/poll.sql';
 import { Claimer } from '../../../../libs/queue/src/workers/claim/claimer';
 import { WorkerDatabase } from '../../../../libs/queue/src/database/connections/worker-database';
 import { captureLog } from '../../../support/captured-log';

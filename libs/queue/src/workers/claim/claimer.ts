@@ -20,12 +20,13 @@ import {
   storedTenantOf,
 } from '../../core/delivery/row';
 import type { Probing } from '../../channels/pause/lane-holds';
+import { areValidSql, giveBackSql, postponeSql, renewSql, uncountCrashSql } from './after-claim.sql';
 import { renewBatchSql } from './batch.sql';
-import { areValidSql, giveBackSql, postponeSql, renewSql, uncountCrashSql, waitingSql } from './claim.sql';
 import { CopyCheck } from './copy-check';
 import type { StoredLane } from './floor-ranges';
 import type { FloorMeasurement, ScanFloors } from './floors';
 import { type Limits, noLimits, type FastPathLimits } from './limits';
+import { waitingSql } from './poll.sql';
 import { RefusedClaims } from './refused-claims';
 import type { ScanCursor, ScanReport, ScanStart, ClaimOrigin, Visit } from './scan-cursor';
 import {

@@ -1,5 +1,5 @@
 import { afterTenantsOf } from '../../core/delivery/handler-rows';
-import { handlersFirst, type Lookups, type ScanLayout } from './scan-layout.sql';
+import type { Lookups, ScanLayout } from './scan-layout.sql';
 
 /*
  * SQL that reads an index range by range, to leave out the entries below the floors of busy lanes. `floor-ranges.ts`
@@ -64,7 +64,7 @@ export function lookupsInRanges(layout: ScanLayout, column: FloorColumn, first: 
   const reaches = (end: string, side: '>' | '>=', name: string): string =>
     `${end} > (${name})${side === '>' ? ' || chr(1)' : ''}`;
 
-  if (layout === handlersFirst) {
+  if (layout.groupsAreHandlers) {
     return {
       fromGroup: (position) => tryRanges(reaches(tenantEnd, '>=', position), inTenants(layout.fromGroup(position))),
       afterGroup: (handler) =>

@@ -1,4 +1,4 @@
-import { handlersFirst, type ScanLayout } from './scan-layout.sql';
+import type { ScanLayout } from './scan-layout.sql';
 import { byBytes } from './round-robin-positions';
 
 /** A lane in an index on `(channel, tenant, lane, …)`, by its stored columns. */
@@ -35,7 +35,7 @@ export function splitIntoRanges<Lane extends StoredLane>(
   busyLanes: readonly Lane[],
   floorsToTry: (lane: Lane) => readonly IndexRange['floor'][],
 ): IndexRange[] {
-  const tenantsHaveLanes = layout !== handlersFirst;
+  const tenantsHaveLanes = !layout.groupsAreHandlers;
   const ranges: IndexRange[] = [];
   let nextTenant = '';
   let nextLane = '';

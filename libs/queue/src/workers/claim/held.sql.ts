@@ -8,7 +8,7 @@ import { recordCrashesSql, dueColumns, leaseDueRowsSql, asyncCommit } from './cl
 import { knowsLane, mayTake } from './known-work.sql';
 import { lateTimes } from './last-chance.sql';
 import { readyInLane } from './ready.sql';
-import { handlersFirst, type ScanLayout } from './scan-layout.sql';
+import type { ScanLayout } from './scan-layout.sql';
 
 /** How many deliveries each search for those that would expire during a hold reads from the table at most. */
 const maxLateRows = 1_000;
@@ -151,7 +151,7 @@ tenants AS (
  * $late and $waits from `Probing` · $groupLimits and $defaultGroupCapacity from `Limits`
  */
 export function claimHeldSql(schema: string, known: string | undefined, layout: ScanLayout): string {
-  const parks = layout !== handlersFirst;
+  const parks = !layout.groupsAreHandlers;
   const unparked = parks ? noUnparkedQueries : heldHandlerQueries(schema, known);
   const parkedProbes = 'SELECT id, group_key FROM first_parked WHERE turn_at <= now() AND due_at <= now()';
   const probes = [parkedProbes, ...unparked.probes].join(' UNION ALL ');

@@ -6,7 +6,7 @@ import { visitedLaneFloor, toMicroseconds } from './floor-ranges.sql';
 import { canRun, knowsLane, mayTake } from './known-work.sql';
 import { firstBecameDue, readyInLane } from './ready.sql';
 import { reportSql, scanIndex, scanSql, skipsGroupSql } from './scan.sql';
-import { handlersFirst, inVisitedMember, type ScanLayout } from './scan-layout.sql';
+import { inVisitedMember, type ScanLayout } from './scan-layout.sql';
 
 /**
  * An SQL condition: the delivery `d` is ready in its lane and not being sent. A visit costs as much as stepping over
@@ -108,7 +108,7 @@ export function claimLanesSql(
   precondition: string,
   floors?: 'due_at',
 ): string {
-  const parks = layout !== handlersFirst;
+  const parks = !layout.groupsAreHandlers;
   const index = scanIndex(schema, layout, waitsInLane, floors);
   const oldestDue = oldestDueQuery(schema, layout, floors);
   const isEligible = parks ? passesNoParked(schema, layout) : mayTake(known);

@@ -7,7 +7,7 @@ import { isNotOvertaken } from './heads.sql';
 import { canRun } from './known-work.sql';
 import { isLatestOnly } from '../../core/delivery/handler-rows';
 import { isOutdated } from '../../channels/order/latest-only.sql';
-import { handlersFirst, type ScanLayout } from './scan-layout.sql';
+import type { ScanLayout } from './scan-layout.sql';
 
 /**
  * An SQL condition for each claim path: the delivery `d` belongs to it. They are written so that only the primary key
@@ -58,7 +58,7 @@ export function claimRecordedSql(
 ): string {
   const isOrdered = path === 'ordered';
   const replaces =
-    isOrdered && layout === handlersFirst
+    isOrdered && layout.groupsAreHandlers
       ? `${isLatestOnly('d')} AND (${isOutdated(schema)} OR (${isHead(schema)}) IS FALSE)`
       : 'false';
   const columns = `${claimedColumns}${extra === undefined ? '' : `, ${extra} AS extra`}`;

@@ -3,7 +3,7 @@ import { holdOfLaneSql, isLongHold } from '../../channels/pause/lane-row.sql';
 import { type FloorColumn, lookupsInRanges, toMicroseconds, rangesSql, toTimestamp } from './floor-ranges.sql';
 import { knowsLane } from './known-work.sql';
 import { anyBecameDue } from './ready.sql';
-import { handlersFirst, type Lookups, type ScanLayout } from './scan-layout.sql';
+import type { Lookups, ScanLayout } from './scan-layout.sql';
 
 /*
  * A scan shares a worker's free slots among groups and their members; see `ScanLayout`. It is a recursive query with
@@ -95,7 +95,7 @@ export function scanIndex(schema: string, layout: ScanLayout, isReady: string, f
   const movesOn = 'scan.is_resumed AND NOT (scan.skips_group OR scan.has_more AND scan.group_capacity = 0)';
   const inMemberRound = inRound(`$rounds::jsonb->'ofMembers'->>scan.group_key`, movesOn);
   // No new handlers appear, so their round always ends.
-  const inGroupRound = layout === handlersFirst ? 'true' : inRound(`$rounds::jsonb->>'ofGroups'`);
+  const inGroupRound = layout.groupsAreHandlers ? 'true' : inRound(`$rounds::jsonb->>'ofGroups'`);
   return {
     tables: floors ? `${rangesSql(floors)},` : '',
     anyBecameDue: anyBecameDue(schema, '$channel', floors && ` AND d.due_at >= ${toTimestamp('$scheduledFrom')}`),
@@ -247,7 +247,7 @@ scan AS (
  * @param handlerWaits a condition on `state`: nothing of the handler can be claimed now
  */
 export function skipsGroupSql(layout: ScanLayout, known: string | undefined, handlerWaits: string): string {
-  if (layout !== handlersFirst) return 'false';
+  if (!layout.groupsAreHandlers) return 'false';
   const hasTenant = 'visited.member_key <> visited.group_key';
   const runsElsewhere = `cardinality(candidates.found) = 0 AND NOT ${knowsLane(known, layout.visitedLane)}`;
   return `(${hasTenant} AND (${handlerWaits} OR ${known ? runsElsewhere : 'false'})) IS TRUE`;

@@ -3,10 +3,10 @@ import type { ClaimPath } from '../../core/delivery/row';
 import { numberParameters } from '../../database/connections/named-sql';
 import { parkSql, unparkSql } from '../../channels/pause/parking.sql';
 import { claimBatchSql, deferRetriesSql } from './batch.sql';
-import { claimSql } from './claim.sql';
 import { claimHeadsSql } from './heads.sql';
 import { claimHeldSql } from './held.sql';
 import { claimLanesSql, measureFloorsSql } from './lanes.sql';
+import { claimPlainSql } from './plain.sql';
 import { makeReadySql } from './ready.sql';
 import { claimRecordedSql } from './recorded.sql';
 import { handlersFirst, type ScanLayout, tenantsFirst } from './scan-layout.sql';
@@ -77,7 +77,7 @@ export type ScanParameter = (typeof scanParameters)[number];
 
 /** The statements with which a worker claims, parks and wakes a channel's deliveries, with their parameters. */
 export const statements = {
-  plain: { name: 'deliveries_claim', parameters: [...claimParameters, 'dueFrom'], sql: claimSql, isUniform: true },
+  plain: { name: 'deliveries_claim', parameters: [...claimParameters, 'dueFrom'], sql: claimPlainSql, isUniform: true },
   lanes: { name: 'deliveries_claim_lanes', parameters: [...claimParameters, ...scanParameters], sql: claimLanesSql },
   heads: { name: 'deliveries_heads', parameters: headsParameters, sql: claimHeadsSql },
   // Floors have separate statements, so that a channel without busy lanes doesn't pay for them.

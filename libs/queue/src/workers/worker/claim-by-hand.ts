@@ -1,6 +1,6 @@
 import type { Channel } from '../../channels/registry/channel-registry';
 import { tuning } from '../../channels/registry/tuning';
-import { waitingSql } from '../claim/claim.sql';
+import { waitingSql } from '../claim/poll.sql';
 import type { Claimer, ScanResult } from '../claim/claimer';
 import type { StoredLane } from '../claim/floor-ranges';
 import { type Limits, noLimits } from '../claim/limits';
