@@ -34,6 +34,19 @@ export interface Lane {
 /** Why a lane is held: the receiver asked for a pause, it doesn't answer, or the channel postponed a delivery. */
 export type HoldReason = 'retry_after' | 'timeouts' | 'postponed';
 
+/** A hold that is about to be stored. */
+interface NewHold {
+  readonly reason: HoldReason;
+  /** How long the hold lasts from now. */
+  readonly durationMs: number;
+  /** The time until a first delivery may be sent to find out whether the receiver is back. */
+  readonly firstProbeDelayMs: number;
+  /** The delivery whose attempt has caused the hold. */
+  readonly failedDeliveryId?: string;
+  /** If set, the hold and its probes follow the age of the receiver's outage, up to this duration. */
+  readonly growsUpToMs?: number | undefined;
+}
+
 /**
  * A lane is held after this many sends in a row without a response. Each of them occupied a slot for up to the
  * channel's `sendTimeout`; a hold reduces that to one probe at a time.
@@ -71,10 +84,10 @@ export class LaneHolds {
   private readonly pendingWrites = new Set<PendingWrite>();
   /** The number of sends in a row without a response, by {@link laneKey}. */
   private readonly unansweredSendsByLane = new Map<string, number>();
-  /** The {@link laneKey} of each lane for which a timer will wake the workers. */
-  private readonly lanesWithWakeUp = new Set<string>();
-  /** The short holds that have not ended. A lane can have several, of which only the first wakes the workers. */
-  private readonly shortHolds = new Set<Lane>();
+  /** The channel and `timerKey` of each timer that will wake the workers. */
+  private readonly wakeUpTimers = new Set<string>();
+  /** One entry for each call of {@link wakeAfter} whose delay has not passed. */
+  private readonly shortWaits = new Set<{ readonly channel: string }>();
   /** When the last hold of each handler was committed, by `performance.now()`. */
   private readonly lastHoldAtByHandler = new Map<string, number>();
 
@@ -83,21 +96,10 @@ export class LaneHolds {
     private readonly wakeUps: WakeUps,
   ) {}
 
-  /**
-   * Holds a lane in all processes, or extends its hold. The write runs in the background.
-   *
-   * @param durationMs how long the hold lasts from now
-   * @param firstProbeDelayMs the time until a first delivery may be sent to find out whether the receiver is back
-   * @param failedDeliveryId the delivery whose attempt has caused the hold
-   * @param growsUpToMs if set, the hold and its probes follow the age of the receiver's outage, up to this duration
-   */
+  /** Holds a lane in all processes, or extends its hold. The write runs in the background. */
   hold(
     { channel, lane }: Lane,
-    reason: HoldReason,
-    durationMs: number,
-    firstProbeDelayMs: number,
-    failedDeliveryId?: string,
-    growsUpToMs?: number,
+    { reason, durationMs, firstProbeDelayMs, failedDeliveryId, growsUpToMs }: NewHold,
   ): void {
     const endsAt = performance.now() + durationMs;
     const laneWrites = [...this.pendingWrites].filter(
@@ -134,27 +136,32 @@ export class LaneHolds {
     this.trackWrite({ channel, hold: { lane, reason, endsAt }, done: stored.then(ignore, ignore) });
   }
 
-  /** Wakes the channel's workers when a short hold of the lane has ended. The next poll could come a second later. */
-  async wakeAfter({ channel, lane }: Lane, holdDurationMs: number): Promise<void> {
-    const key = laneKey(channel, lane);
-    const isFirstOfLane = !this.lanesWithWakeUp.has(key);
-    const shortHold = { channel, lane };
-    this.lanesWithWakeUp.add(key);
-    this.shortHolds.add(shortHold);
+  /**
+   * Wakes the channel's workers when a short hold or a delivery's short wait has ended. The next poll could come a
+   * second later.
+   *
+   * @param timerKey names what waits, such as a lane. Of overlapping calls with the same key, only the first wakes
+   */
+  async wakeAfter(channel: string, timerKey: string, delayMs: number): Promise<void> {
+    const timer = `${channel} ${timerKey}`;
+    const isFirst = !this.wakeUpTimers.has(timer);
+    const shortWait = { channel };
+    this.wakeUpTimers.add(timer);
+    this.shortWaits.add(shortWait);
 
     await this.waitForWrites();
     // Timers count whole ms, and can fire up to one early.
-    await sleep(holdDurationMs + 1, undefined, { ref: false });
+    await sleep(delayMs + 1, undefined, { ref: false });
 
-    this.shortHolds.delete(shortHold);
-    if (!isFirstOfLane) return;
-    this.lanesWithWakeUp.delete(key);
+    this.shortWaits.delete(shortWait);
+    if (!isFirst) return;
+    this.wakeUpTimers.delete(timer);
     this.wakeUps.changed(channel);
   }
 
-  /** Whether a lane of the channel has a short hold whose end {@link wakeAfter} is waiting for. */
+  /** Whether {@link wakeAfter} is waiting for the end of a short hold or wait in the channel. */
   hasShortHold(channel: string): boolean {
-    return [...this.shortHolds].some((hold) => hold.channel === channel);
+    return [...this.shortWaits].some((wait) => wait.channel === channel);
   }
 
   /**

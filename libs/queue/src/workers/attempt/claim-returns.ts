@@ -4,7 +4,7 @@ import type { Outcome } from '../../core/delivery/outcome';
 import { type Claim, databaseNow, isOrdered } from '../../core/delivery/row';
 import type { Channel } from '../../channels/registry/channel-registry';
 import type { BacklogWait } from '../../upkeep/incoming/backlog-check';
-import type { LaneHolds } from '../../channels/pause/lane-holds';
+import type { Lane, LaneHolds } from '../../channels/pause/lane-holds';
 import type { Call, Slot } from '../send/call';
 import { maxHoldMs } from '../settle/decide-settlement';
 import type { CallResult } from './call-result';
@@ -38,11 +38,20 @@ interface PostponingAttempt {
  */
 export const maxBriefHoldMs = 5_000;
 
+/** Converts a time in ms to microseconds, the unit in which claims are given their due times. */
+const toMicroseconds = (ms: number): number => ms * 1_000;
+
 /** Returns the postponement with the longest delay. */
 const longestOf = (postponements: readonly Postponement[]): Postponement =>
   postponements.reduce((longest, other) => (other.outcome.delay > longest.outcome.delay ? other : longest));
 
-/** Returns claims to the queue without counting an attempt, and decides when their deliveries are due again. */
+/**
+ * Returns claims to the queue without counting an attempt, and decides when their deliveries are due again:
+ *
+ * - At their old due times, so that they keep their place: {@link giveBack} and {@link returnToPlace}.
+ * - Later, because the worker can't start them yet: {@link returnAfterLease}, {@link defer} and {@link waitForBacklog}.
+ * - After the delay of an outcome `postponed`: {@link postpone}.
+ */
 export class ClaimReturns {
   /** @param mayFallDue called when a returned delivery or another one may be due in a moment */
   constructor(
@@ -65,27 +74,30 @@ export class ClaimReturns {
 
   /** Returns the claims of a call whose channel may still be sending. They are due when its lease would have ended. */
   returnAfterLease({ claims, first, lease }: Call): Promise<void> {
-    const dueAtUs = (databaseNow(first) + lease.left()) * 1_000;
+    const dueAtUs = toMicroseconds(databaseNow(first) + lease.left());
     return this.claimer.giveBack(claims, () => dueAtUs);
   }
 
   /** Puts off a retry for a moment. Unlike a postponed one, it keeps its last error. */
   async defer(claim: Claim, { dueAt, wakesWorkers }: Extract<CallResult, { type: 'deferred' }>): Promise<void> {
     const { channel, lane } = claim.delivery;
-    await this.claimer.giveBack([claim], () => dueAt * 1_000);
+    await this.claimer.giveBack([claim], () => toMicroseconds(dueAt));
     if (!wakesWorkers) return;
-    void this.holds.wakeAfter({ channel, lane: `${lane} ${claim.token}` }, Math.max(0, dueAt - claim.claimedAt));
+    // The deliveries of one claim statement share its token, so they share one wake-up for each lane.
+    const timerKey = `${lane} ${claim.token}`;
+    void this.holds.wakeAfter(channel, timerKey, Math.max(0, dueAt - claim.claimedAt));
     this.mayFallDue();
   }
 
   /** Puts off a `latestOnly` delivery that an incoming one may replace, so that its slot is free for other handlers. */
   async waitForBacklog(claim: Claim, { delay, holdsHandler, endsSoon }: BacklogWait): Promise<void> {
     const { channel, lane, destination } = claim.delivery;
-    if (holdsHandler && lane !== null) this.holds.hold({ channel, lane }, 'postponed', delay, delay);
-    await this.claimer.giveBack([claim], () => (claim.claimedAt + delay) * 1_000);
+    if (holdsHandler && lane !== null) this.holdWithoutProbes({ channel, lane }, delay);
+    await this.claimer.giveBack([claim], () => toMicroseconds(claim.claimedAt + delay));
     if (endsSoon) {
       // One wake-up for each handler and claim, because those deliveries fall due together.
-      void this.holds.wakeAfter({ channel, lane: `${handlerNameOf(destination)} ${claim.token}` }, delay);
+      const timerKey = `${handlerNameOf(destination)} ${claim.token}`;
+      void this.holds.wakeAfter(channel, timerKey, delay);
       this.mayFallDue();
     }
   }
@@ -102,10 +114,7 @@ export class ClaimReturns {
     if (alone.length > 0) await this.postponeAlone(alone, attempt.channel);
   }
 
-  /**
-   * Puts off postponed deliveries and their whole lane, for the longest of their delays. The hold needs no probes,
-   * since its end is known.
-   */
+  /** Puts off postponed deliveries and their whole lane, for the longest of their delays. */
   private async postponeWithLane(postponements: readonly Postponement[], attempt: PostponingAttempt): Promise<void> {
     const { channel, startedAt, isPaced, slot } = attempt;
     const { claim, outcome } = longestOf(postponements);
@@ -113,17 +122,18 @@ export class ClaimReturns {
     const { lane } = claim.delivery;
     const heldLane = lane !== null && (isPaced || holdsLanes(channel)) ? { channel: channel.name, lane } : undefined;
     const holdMs = Math.min(delay, maxHoldMs);
-    if (heldLane) this.holds.hold(heldLane, 'postponed', holdMs, holdMs);
+    if (heldLane) this.holdWithoutProbes(heldLane, holdMs);
     const isBrief = heldLane !== undefined && delay <= maxBriefHoldMs;
     // If the first delivery of a key was claimed despite a hold and kept its place, it would be claimed again at once.
     const keepsPlace = isBrief && keepPlace && !(isOrdered(claim) && claim.inHeldLane);
     if (keepsPlace) slot?.keptPlace(claim);
-    const delayedUntilUs = (databaseNow(claim) + delay) * 1_000;
+    const delayedUntilUs = toMicroseconds(databaseNow(claim) + delay);
     const claims = postponements.map((postponement) => postponement.claim);
     await this.claimer.giveBack(claims, ({ wasDueAt }) => (keepsPlace ? wasDueAt : delayedUntilUs));
     if (isBrief) {
       // `databaseNow` is ahead of the database by at most the time that the claim took, and so is `delayedUntilUs`.
-      void this.holds.wakeAfter(heldLane, keepsPlace ? holdMs : holdMs + startedAt - claim.claimedAt);
+      const wakeUpDelayMs = keepsPlace ? holdMs : holdMs + startedAt - claim.claimedAt;
+      void this.holds.wakeAfter(heldLane.channel, heldLane.lane, wakeUpDelayMs);
       this.mayFallDue();
     }
   }
@@ -135,7 +145,7 @@ export class ClaimReturns {
   private async postponeWithTenant(postponements: readonly Postponement[], { slot }: PostponingAttempt): Promise<void> {
     const { claim, outcome } = longestOf(postponements);
     const keepsPlace = outcome.keepPlace && outcome.delay <= maxHoldMs;
-    const delayedUntilUs = (databaseNow(claim) + outcome.delay) * 1_000;
+    const delayedUntilUs = toMicroseconds(databaseNow(claim) + outcome.delay);
     const claims = postponements.map((postponement) => postponement.claim);
     await this.claimer.giveBack(claims, ({ wasDueAt }) => (keepsPlace ? wasDueAt : delayedUntilUs));
     if (keepsPlace) slot?.returned(claim);
@@ -150,8 +160,13 @@ export class ClaimReturns {
     const dueTimesUs = new Map<Claim, number>();
     for (const { claim, outcome } of postponements) {
       const expiresAt = Math.min(claim.waitingSince + maxAge, claim.delivery.deadline?.getTime() ?? Infinity);
-      dueTimesUs.set(claim, Math.min(databaseNow(claim) + outcome.delay, expiresAt + 1) * 1_000);
+      dueTimesUs.set(claim, toMicroseconds(Math.min(databaseNow(claim) + outcome.delay, expiresAt + 1)));
     }
     return this.claimer.postpone([...dueTimesUs.keys()], (claim) => dueTimesUs.get(claim)!);
+  }
+
+  /** Holds a lane whose deliveries have to wait. The end of that wait is known, so no probe is due before it. */
+  private holdWithoutProbes(lane: Lane, durationMs: number): void {
+    this.holds.hold(lane, { reason: 'postponed', durationMs, firstProbeDelayMs: durationMs });
   }
 }

@@ -34,7 +34,7 @@ export function updateLaneHold(
   // Extra attempts that hang must not hold the regular ones.
   const isHungExtraAttempt = hasHung && plannedAt !== null;
   const isSilent = !isHungExtraAttempt && holds.countUnansweredSend(lane, hasHung && !stopping);
-  const probeInMs = backoff(1, channel.retry, Math.random());
+  const firstProbeDelayMs = backoff(1, channel.retry, Math.random());
   if (succeeded) {
     if (inHeldLane && !settlement.attempt) holds.end(lane);
   } else if (settlement.holdLaneFor !== undefined) {
@@ -43,9 +43,15 @@ export function updateLaneHold(
     const { holdLaneUpTo } = settlement;
     const probeBackoffMs = inHeldLane && settlement.status === 'pending' ? settlement.dueIn : Infinity;
     const growsUpToMs = holdLaneUpTo && Math.min(holdLaneUpTo, probeBackoffMs);
-    holds.hold(lane, 'retry_after', settlement.holdLaneFor, probeInMs, delivery.id, growsUpToMs);
+    holds.hold(lane, {
+      reason: 'retry_after',
+      durationMs: settlement.holdLaneFor,
+      firstProbeDelayMs,
+      failedDeliveryId: delivery.id,
+      growsUpToMs,
+    });
   } else if (isSilent) {
-    holds.hold(lane, 'timeouts', maxHoldMs, probeInMs, delivery.id);
+    holds.hold(lane, { reason: 'timeouts', durationMs: maxHoldMs, firstProbeDelayMs, failedDeliveryId: delivery.id });
   } else if (inHeldLane && times && !hasHung && !settlement.attempt.error.startsWith('timeout') && !stopping) {
     // A prompt failure ends the hold too. Otherwise, deliveries that the receiver rejects would delay all others by one
     // probe each. A timeout doesn't, because it can come early, for example at the delivery's deadline.
