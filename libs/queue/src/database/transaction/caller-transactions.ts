@@ -154,7 +154,7 @@ export class CallerTransactions {
       throw this.explainFailure(joined, error);
     } finally {
       // A shortcut has removed no spent token, so it adds none. Otherwise their list would grow with each call.
-      if (!shortcut) spendToken(joined);
+      if (!shortcut) spendToken(joined.connection, token);
     }
   }
 

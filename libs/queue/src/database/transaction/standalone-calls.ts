@@ -93,20 +93,19 @@ export class StandaloneCalls {
         if (!needsTransactionPattern.test(codeOf(error))) throw error;
       }
     }
-    return await this.runBriefTransaction(work, false);
+    return await this.runBriefTransaction(work, { needsClient: false });
   }
 
   /**
    * Writes in a new transaction. It doesn't wait for a connection that the caller holds, unless only the option
    * `transaction` or a package can open it.
    *
-   * @param needsClient whether channels or their queries run in it, which expect the application's database client
-   * @param locksKeys whether it may wait for another transaction's key
+   * @param options.needsClient whether channels or their queries run in it, which expect the application's client
+   * @param options.locksKeys whether it may wait for another transaction's key
    */
   runBriefTransaction<T>(
     work: (tx: CallerTransaction) => Promise<T>,
-    needsClient: boolean,
-    locksKeys = false,
+    { needsClient, locksKeys = false }: { readonly needsClient: boolean; readonly locksKeys?: boolean },
   ): Promise<T> {
     const join = (tx: TransactionHandle): Promise<T> => this.transactions.join(tx, work);
     const withClient = (): Promise<T> => this.opener.run(join, { mayUseReserve: true });

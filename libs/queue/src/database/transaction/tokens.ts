@@ -1,5 +1,9 @@
-// Each call adds a token to a list in its transaction, and removes that of a call that has ended. Otherwise the list
-// would grow with each call, and an import would be quadratic.
+// A call such as `record` must not write after its transaction has ended. So it adds a token to a list in a setting of
+// that transaction, and its statements write only while the token is there; see `isOpen` in `guarded-statement.ts`.
+// These tokens have nothing to do with those of claims.
+//
+// Each call also removes the token of a call that has ended. Otherwise the list would grow with each call, and many
+// calls in one transaction would take quadratic time.
 
 /** The number of transaction tokens that this process has created. */
 let tokenCount = 0;
@@ -8,7 +12,8 @@ const spentTokens = new WeakMap<object, string[]>();
 
 /**
  * Creates the fencing token for one call in a transaction. Tokens are never reused, because the rollback of a savepoint
- * brings back those that were removed in it.
+ * brings back those that were removed in it. The list is searched as text, so the semicolons keep one token from
+ * matching a part of another.
  */
 export const newToken = (): string => `;${(tokenCount += 1).toString(36)};`;
 
@@ -19,8 +24,8 @@ export const takeSpentToken = (connection: object): string => spentTokens.get(co
  * Queues the token of an ended call for removal. Use this only for a call that began with {@link takeSpentToken}, so
  * that no more tokens wait than calls have run at once.
  */
-export function spendToken(tx: { readonly connection: object; readonly token: string | null }): void {
-  const tokens = spentTokens.get(tx.connection) ?? [];
-  tokens.push(tx.token!);
-  spentTokens.set(tx.connection, tokens);
+export function spendToken(connection: object, token: string): void {
+  const tokens = spentTokens.get(connection) ?? [];
+  tokens.push(token);
+  spentTokens.set(connection, tokens);
 }

@@ -6,7 +6,7 @@ import type { DeliveryDraft, DraftQuery } from '../../core/delivery/delivery';
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
 import { CommitWatch } from '../../database/wake-up/commit-watch';
 import { EventWriter, type WriteOptions } from './event-writer';
-import { checkAndNameDraft, describeQuery, newDelivery } from './fan-out';
+import { checkAndNameDraft, describeQuery, newDelivery } from './new-delivery';
 import type { NewDelivery, PlannedEvent, RecordedDelivery } from './plan';
 import { QueryInserter } from './query-inserter';
 import { RecordSize } from './record-size';

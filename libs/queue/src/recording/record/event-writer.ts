@@ -174,7 +174,7 @@ export class EventWriter {
     const needsClient = !plan || plan.queries.length > 0;
     const locksKeys = !needsClient && (!fitsOneStatement(plan) || row?.keyed !== undefined);
     if (needsClient || locksKeys || (row && !row.insertWithEvent)) {
-      return this.standalone.runBriefTransaction(work, needsClient, locksKeys);
+      return this.standalone.runBriefTransaction(work, { needsClient, locksKeys });
     }
     return row ? this.standalone.runStatementOrTransaction(work) : this.standalone.runSingleStatement(work);
   }

@@ -4,45 +4,12 @@ import type { Channel } from '../../channels/registry/channel-registry';
 import { tuning } from '../../channels/registry/tuning';
 import type { UnwantedEvents } from '../../channels/registry/unwanted-events';
 import type { TransactionHandle } from '../../database/clients/adapter';
-import { type DeliveryDraft, type DeliveryEvent, DraftQuery } from '../../core/delivery/delivery';
-import { currentTraceparent } from '../../core/process/tracing';
-import { namesOfDraft, namingOf } from '../story/names';
-import { checkDraft, checkDraftList, checkEvent } from './check-draft';
-import type { EventQuery, NewDelivery, RecordPlan } from './plan';
+import { type DeliveryEvent, DraftQuery } from '../../core/delivery/delivery';
+import { checkDraftList, checkEvent } from './check-draft';
+import { checkAndNameDraft, describeQuery, newDelivery } from './new-delivery';
+import type { NewDelivery, RecordPlan } from './plan';
 import { RecordSize } from './record-size';
 import type { SliceCounter } from './slices';
-
-/** A validated draft, with the names by which operators can find its delivery. */
-type NamedDraft = Pick<NewDelivery, 'draft' | 'names'>;
-
-/**
- * Validates a channel's draft, and adds the names by which operators can find its delivery.
- *
- * @throws InvalidDraftError
- */
-export function checkAndNameDraft(
-  channel: string,
-  instance: object | null,
-  rawDraft: DeliveryDraft,
-  title?: string,
-): NamedDraft {
-  const draft = checkDraft(channel, rawDraft, title);
-  return { draft, names: { ...namesOfDraft(instance, rawDraft), subject: draft.subject } };
-}
-
-/** Combines a channel's SQL query for drafts with what its insert needs to know about the channel. */
-export const describeQuery = (channel: string, instance: object, query: DraftQuery): Omit<EventQuery, 'eventId'> => ({
-  channel,
-  query,
-  hasAccounts: namingOf(instance).hasAccounts ?? false,
-});
-
-/** Creates the delivery for a validated draft, with an id and the current trace context. */
-export function newDelivery(eventId: string, { draft, names }: NamedDraft): NewDelivery {
-  const id = draft.id ?? uuidv7();
-  const recorded: NewDelivery['recorded'] = { id, channel: draft.channel, state: 'deferred' };
-  return { id, eventId, draft, names, ordinal: null, traceparent: currentTraceparent(), recorded };
-}
 
 /**
  * Calls every channel and checks all drafts before anything is written, so that an invalid draft leaves nothing behind.
@@ -53,6 +20,8 @@ export class FanOut {
   private readonly steps: Generator<unknown, RecordPlan, unknown>;
   /** The generator's latest step: either the value that it waits for, or its result. */
   private lastStep: IteratorResult<unknown, RecordPlan> = { done: false, value: undefined };
+  /** What the generator has thrown in {@link trySync}, for {@link finish} to throw. */
+  private failure: { readonly error: unknown } | undefined;
 
   /** @param eventId the id of the only event, if the caller has chosen it */
   constructor(
@@ -76,10 +45,11 @@ export class FanOut {
     try {
       this.lastStep = this.steps.next();
     } catch (error) {
-      this.lastStep = { done: false, value: Promise.reject(error) };
+      this.failure = { error };
+      return undefined;
     }
     if (this.lastStep.done) return this.lastStep.value;
-    // `finish` is not called if no transaction is open.
+    // `finish` is not called if no transaction is open, and a channel's rejection would then be unhandled.
     if (this.lastStep.value instanceof Promise) this.lastStep.value.catch(() => undefined);
     return undefined;
   }
@@ -90,12 +60,18 @@ export class FanOut {
    * @throws InvalidDraftError, and any error that a channel throws
    */
   async finish(): Promise<RecordPlan> {
+    if (this.failure) throw this.failure.error;
     while (!this.lastStep.done) this.lastStep = this.steps.next(await this.lastStep.value);
     return this.lastStep.value;
   }
 }
 
-/** Asks each channel for the deliveries of each event, and yields the values that have to be awaited. */
+/**
+ * Asks each channel for the deliveries of each event.
+ *
+ * Read each `yield` as an `await`: {@link FanOut.finish} awaits the value, and resumes the generator with the result.
+ * Unlike an async function, a generator that never has to wait returns its plan synchronously.
+ */
 function* fanOutSteps(
   channels: readonly Channel[],
   unwanted: UnwantedEvents,
@@ -119,7 +95,8 @@ function* fanOutSteps(
     const queriesBefore = result.queries.length;
     for (const { name, instance, lanes } of channels) {
       if (instance[tuning]?.ignoresEvents) continue;
-      // An async channel may run statements, so the call has to know first that a transaction is open.
+      // An async channel may run statements, so the call has to know first that a transaction is open. This `yield`
+      // waits for nothing, but leaves the channel to `finish`, which runs after that check.
       // oxlint-disable-next-line typescript/unbound-method -- not called
       if (types.isAsyncFunction(instance.deliveries)) yield;
       const returned: unknown = instance.deliveries(event, tx);
@@ -128,6 +105,7 @@ function* fanOutSteps(
         result.queries.push({ eventId: id, ...describeQuery(name, instance, drafts) });
       } else {
         for (const draft of checkDraftList(name, drafts)) {
+          // Only our own channels declare lanes, one for each handler, and each of their drafts names one of those.
           const handlerTitle = lanes?.get(draft.lane!)!.declared.title;
           const { draft: checked, names } = checkAndNameDraft(name, instance, draft, handlerTitle);
           deliveries.push(newDelivery(id, { draft: size.addDraft(checked, payload), names }));

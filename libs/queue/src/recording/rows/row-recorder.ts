@@ -53,28 +53,35 @@ export class RowRecorder {
    */
   record(prepare: () => EventWithRow): Promise<RecordedEvent> {
     const named: NamedCall = { name: this.kind.callName, site: callSite() };
-    return MaybeFloating.of(this.store(named, prepare), (error) => {
+    return MaybeFloating.of(this.prepareAndRecord(named, prepare), (error) => {
       // The messages of other errors may quote values.
       const reason = error instanceof DeliveriesError ? error.message : `The error was ${codeOf(error)}.`;
       return `The ${this.kind.noun} at ${describeCallers(named.site)} was not queued. ${reason}`;
     });
   }
 
-  /** Prepares a call, and runs it. */
-  private async store(named: NamedCall, prepare: () => EventWithRow): Promise<RecordedEvent> {
+  /** Does the work of {@link record}. It is async, so that an error of `prepare` rejects instead of being thrown. */
+  private async prepareAndRecord(named: NamedCall, prepare: () => EventWithRow): Promise<RecordedEvent> {
     const given = prepare();
-    const write = DeliveryRecorder.rowWriterOf(this.recorder);
-    if (!write) return await this.storeWithStub(named, given);
+    const rowWriter = DeliveryRecorder.rowWriterOf(this.recorder);
+    const isRecorderStubbed = rowWriter === undefined;
+    if (isRecorderStubbed) return await this.recordWithStub(named, given);
+
     const row = this.inserter.rowOf(given, uuidv7());
-    const call = new RowCall(named, given, row, write);
-    if (!given.key) return await this.run(call, (joined) => call.write(joined));
+    const call = new RowCall(named, given, row, rowWriter);
+    if (!given.key) return await this.writeOrRecover(call, (joined) => call.write(joined));
+
+    // Writing locks the dedupe key, so the call could wait for a transaction that is itself waiting for the call.
     const key = `${this.queue.schema}.${given.key.stored}`;
     return await withLockCheck(named, this.queue.transactionSource, key, (check) =>
-      this.run(call, (joined) => this.writeAndLock(call, key, check, joined)),
+      this.writeOrRecover(call, (joined) => this.writeAndLock(call, key, check, joined)),
     );
   }
 
-  /** Writes a row with a dedupe key, and tells the adopted transaction in which it has locked that key. */
+  /**
+   * Writes a row with a dedupe key. If that locks the key in an adopted transaction, it notes the lock there, where
+   * {@link withLockCheck} finds it for later calls.
+   */
   private async writeAndLock(
     call: RowCall,
     key: string,
@@ -91,8 +98,11 @@ export class RowRecorder {
     return recorded;
   }
 
-  /** Finds the call's transaction, and lets the call write in it, or else by itself. */
-  private async run(
+  /**
+   * Finds the call's transaction, and lets the call write in it, or else by itself. If that fails,
+   * {@link InterruptedCalls} decides by the transaction's fate whether the call is dropped, repeated or rejected.
+   */
+  private async writeOrRecover(
     call: RowCall,
     write: (joined?: CallerTransaction) => Promise<RecordedEvent>,
   ): Promise<RecordedEvent> {
@@ -102,25 +112,30 @@ export class RowRecorder {
       alone: () => write(),
       drop: () => this.interrupted.drop(named, row.eventId),
     };
-    const watch = watchFate(this.fateSources, given.tx);
-    if (!watch && given.tx === undefined) return await this.surrounding.useWithoutScope(named, ways);
+    const fateWatch = watchFate(this.fateSources, given.tx);
+    // There is nothing to recover from: the call has no transaction, or an adopted one, which waits for its calls.
+    if (!fateWatch && given.tx === undefined) return await this.surrounding.useWithoutScope(named, ways);
     try {
       return await (given.tx === undefined ? this.surrounding.use(named, ways) : ways.join(given.tx));
     } catch (error) {
-      return await this.interrupted.recover(call, watch, error);
+      return await this.interrupted.recover(call, fateWatch, error);
     }
   }
 
-  /** Stores a row in a test that has replaced the recorder with an object that has only its public methods. */
-  private storeWithStub(named: NamedCall, given: EventWithRow): Promise<RecordedEvent> {
-    const write = async (joined: CallerTransaction): Promise<RecordedEvent> => {
+  /**
+   * Records an event and its row in a test that has replaced the recorder with an object that has only its public
+   * methods.
+   */
+  private recordWithStub(named: NamedCall, given: EventWithRow): Promise<RecordedEvent> {
+    const recordThenInsert = async (joined: CallerTransaction): Promise<RecordedEvent> => {
       const recorded = await this.recorder.record(joined, given.event);
       await given.insert(joined, recorded.eventId);
       return recorded;
     };
-    const join = (tx: Transaction): Promise<RecordedEvent> => this.transactions.join(tx, write);
+    const join = (tx: Transaction): Promise<RecordedEvent> => this.transactions.join(tx, recordThenInsert);
     if (given.tx !== undefined) return join(given.tx);
-    const alone = (): Promise<RecordedEvent> => this.surrounding.standalone.runBriefTransaction(write, true);
+    const alone = (): Promise<RecordedEvent> =>
+      this.surrounding.standalone.runBriefTransaction(recordThenInsert, { needsClient: true });
     return this.surrounding.use(named, { join, alone, drop: () => this.interrupted.drop(named, uuidv7()) });
   }
 }

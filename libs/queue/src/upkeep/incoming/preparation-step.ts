@@ -6,7 +6,7 @@ import type { ReactionCause, Reactions } from '../../recording/reactions/reactio
 import { assignOrdinals } from '../../recording/record/ordinals';
 import type { NewDelivery } from '../../recording/record/plan';
 import { keyedDraftsJson, lockOrFreeKeysSql } from '../../recording/record/ended-keys.sql';
-import { checkAndNameDraft, newDelivery } from '../../recording/record/fan-out';
+import { checkAndNameDraft, newDelivery } from '../../recording/record/new-delivery';
 import { classOf } from '../../core/thrown/describe-thrown';
 import { storyAloneSql, storyCall } from '../../recording/story/story.sql';
 import type { SqlRunner } from '../../database/connections/named-sql';

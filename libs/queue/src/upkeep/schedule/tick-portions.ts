@@ -67,8 +67,7 @@ export class TickPortions {
     let failures: Failure[] = [];
     let skipped = 0;
     try {
-      // The application's client opens the transaction, because a channel's `deliveries` may read in it.
-      await this.standalone.runBriefTransaction(async (tx) => {
+      const recordPortion = async (tx: CallerTransaction): Promise<void> => {
         // The option `transaction` may run this again.
         failures = [];
         taken = JSON.parse(await tx.answer(this.takeStatement, [tx.token, event.type, String(size)])) as DueSchedule[];
@@ -77,7 +76,9 @@ export class TickPortions {
         const moves = (await this.recordPlans(tx, plans, failures)).map(({ move }) => move);
         await tx.answer(this.moveStatement, [tx.token, event.type, JSON.stringify(moves)]);
         skipped = moves.filter(({ skippedAt }) => skippedAt !== undefined).length;
-      }, true);
+      };
+      // The application's client opens the transaction, because a channel's `deliveries` may read in it.
+      await this.standalone.runBriefTransaction(recordPortion, { needsClient: true });
     } catch (error) {
       if (taken.length === 0) throw error;
       if (taken.length > 1) return Math.ceil(taken.length / 2);
