@@ -24,6 +24,7 @@ import { DeliveryInserter } from './recording/record/delivery-inserter';
 import { DeliveryRecorder } from './recording/record/delivery-recorder';
 import { Enqueuer } from './recording/record/enqueuer';
 import { EventWriter } from './recording/record/event-writer';
+import { PlanWriter } from './recording/record/plan-writer';
 import { QueryInserter } from './recording/record/query-inserter';
 import { EventScheduler } from './recording/record/schedules/event-scheduler';
 import { EventTicker } from './upkeep/schedule/event-ticker';
@@ -71,6 +72,7 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     StandaloneCalls,
     SurroundingTransaction,
     EventWriter,
+    PlanWriter,
     Enqueuer,
     RecordingBatches,
     DeliveryInserter,

@@ -5,9 +5,10 @@ import { ChannelRegistry } from '../../channels/registry/channel-registry';
 import type { DeliveryDraft, DraftQuery } from '../../core/delivery/delivery';
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
 import { CommitWatch } from '../../database/wake-up/commit-watch';
-import { EventWriter, type WriteOptions } from './event-writer';
+import { EventWriter } from './event-writer';
 import { checkAndNameDraft, describeQuery, newDelivery } from './new-delivery';
 import type { NewDelivery, PlannedEvent, RecordedDelivery } from './plan';
+import { PlanWriter, type WriteOptions } from './plan-writer';
 import { QueryInserter } from './query-inserter';
 import { RecordSize } from './record-size';
 
@@ -25,6 +26,7 @@ export class Enqueuer {
   constructor(
     private readonly channels: ChannelRegistry,
     private readonly writer: EventWriter,
+    private readonly planWriter: PlanWriter,
     private readonly queries: QueryInserter,
     private readonly commits: CommitWatch,
   ) {}
@@ -56,7 +58,7 @@ export class Enqueuer {
     const { name, instance } = this.channels.of(channelClass);
     const event = newEnqueuedEvent(name);
     const queries = [{ eventId: event.id, ...describeQuery(name, instance, query) }];
-    const { due, queried } = await this.writer.writeInSteps(tx, { events: [event], deliveries: [[]], queries });
+    const { due, queried } = await this.planWriter.writeInSteps(tx, { events: [event], deliveries: [[]], queries });
     this.commits.note(tx, due);
     const count = queried!.get(event.id)!;
     if (count === 0) await this.queries.deleteRecorded(tx, [event.id]);
@@ -78,7 +80,7 @@ export class Enqueuer {
     options: WriteOptions,
   ): Promise<void> {
     const plan = { events: [event], deliveries: [deliveries], queries: [] };
-    const { due } = await this.writer.writeInSteps(tx, plan, options);
+    const { due } = await this.planWriter.writeInSteps(tx, plan, options);
     this.commits.note(tx, due);
   }
 }

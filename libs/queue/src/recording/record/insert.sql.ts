@@ -2,6 +2,8 @@
 // same statement does to save round trips:
 //
 //   [WITH …] SELECT record_story(record_one($token, …), …) AS answer [FROM …]
+//
+// The INSERTs are in `migrations/functions`: `record_one.sql`, `record_many.sql` and `record_leased.sql`.
 import { takeOrdinalsSql } from '../../channels/order/ordinals.sql';
 import {
   answerStatement,
