@@ -1,49 +1,42 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DeliveriesLogger } from '../../../../options/src';
 import type { Channel } from '../../channels/registry/channel-registry';
-import type { Delivery } from '../../core/delivery/delivery';
-import { handlerNameOf, hasHandlers, hasLatestOnlyKey } from '../../core/delivery/handler-rows';
-import { type Claim, databaseNow, isOrdered } from '../../core/delivery/row';
+import { hasLatestOnlyKey } from '../../core/delivery/handler-rows';
+import { type Claim, isOrdered } from '../../core/delivery/row';
 import { hasPriority } from '../fairness/priorities';
 import { handlerRate } from '../../channels/rates/handler-rates';
 import { handlerSeatLimit } from '../limits/handler-seats';
-import { hasShutdownHooks, shutdownHooksAdvice } from '../../core/process/shutdown-hooks';
 import { Call, type Slot } from '../send/call';
-import { send, type Sent, type Shutdown } from '../send/send';
+import type { Shutdown } from '../send/send';
 import { perSecondPerTenant } from '../tenant-rates/tenant-rate';
 import { TenantTurns } from '../tenant-rates/tenant-turns';
 import type { Waitlists } from '../tenant-rates/waitlists';
 import { Admission, type AdmissionParts } from './admission';
-import { Batches, isInconclusive } from './batches';
-import { type CallResult, type DeliveredByHand, returningOf } from './call-result';
-import { type AfterCall, type FinishedDelivery, Finisher, type FinisherParts } from './finisher';
+import { Batches } from './batches';
+import { type AfterCall, type DeliveredByHand, type FinishedDelivery, returningOf } from './call-result';
+import { Finisher, type FinisherParts } from './finisher';
 import { InFlightCount } from './in-flight-count';
-import { speedSampleMs } from './lane-speed';
+import { Performer, type PerformerParts } from './performer';
 
 /** How long an ordering key may keep a slot for its next deliveries before other keys can use it. */
 const maxChainMs = 1_000;
 
 /** The services and options that an {@link AttemptRunner} needs. */
-export interface RunnerParts extends AdmissionParts, FinisherParts {
+export interface RunnerParts extends AdmissionParts, PerformerParts, FinisherParts {
   readonly waitlists: Waitlists;
 }
 
 /** Takes each claimed delivery through its {@link Call}. Begin reading at {@link run}. */
 export class AttemptRunner {
-  private readonly logger = new DeliveriesLogger();
   /** Counts the sends in flight. A chain of deliveries with one ordering key counts once. */
   private readonly sending = new InFlightCount();
   /** The claims of prolonged attempts, which are still running but have given up their slot. */
   private readonly prolongedClaims = new Set<Claim>();
-  /** How many deliveries are being sent in the call of another one. */
-  private batchedCount = 0;
   /** Whether the workers are stopping, so that no further delivery is claimed for an ordering key or a batch. */
   private stopping = false;
-  /** Whether the warning about missing shutdown hooks has been logged. */
-  private hasWarnedOfMissingHooks = false;
   private readonly turns: TenantTurns;
   private readonly batches: Batches;
   private readonly admission: Admission;
+  private readonly performer: Performer;
   private readonly finisher: Finisher;
 
   /**
@@ -52,7 +45,7 @@ export class AttemptRunner {
    */
   constructor(
     private readonly parts: RunnerParts,
-    private readonly shutdown: Shutdown,
+    shutdown: Shutdown,
     onKeyFree: (channel: string) => void,
     onTurn: () => void,
   ) {
@@ -61,6 +54,7 @@ export class AttemptRunner {
     this.turns = new TenantTurns(parts, onTurn);
     this.batches = new Batches(parts.claimer, this.turns, isStopping);
     this.admission = new Admission(parts, this.batches, this.turns);
+    this.performer = new Performer(parts, this.batches, shutdown);
     this.finisher = new Finisher(parts, this.turns, { isStopping, hasSeveralSends, onKeyFree });
   }
 
@@ -99,7 +93,7 @@ export class AttemptRunner {
 
   /** Counts the deliveries that are being sent in a batch, apart from the first one of each, which has the slot. */
   countBatched(): number {
-    return this.batchedCount;
+    return this.performer.batchedCount;
   }
 
   /** Whether a delivery that waits for its tenant's rate is due soon, so that a drain must not end. */
@@ -160,7 +154,7 @@ export class AttemptRunner {
   private async run(call: Call, afterwards: AfterCall): Promise<FinishedDelivery[]> {
     const refusal = await this.admission.admit(call);
     const waitlistMoved = refusal ? undefined : this.turns.callNext(call);
-    const result = refusal ?? (await this.perform(call));
+    const result = refusal ?? (await this.performer.perform(call));
     if (waitlistMoved) await waitlistMoved;
     this.admission.release(call, result);
     const returning = returningOf(result);
@@ -168,42 +162,6 @@ export class AttemptRunner {
     const finished = await this.finisher.finish(call, result, afterwards);
     if (returning && afterwards !== 'report') await keepSlotWhileSending(call, returning);
     return finished;
-  }
-
-  /** Calls the channel within the attempt's time limit. Never rejects. */
-  private async perform(call: Call): Promise<CallResult> {
-    const { channel, first, lease, slot } = call;
-    const { delivery } = first;
-    if (first.crashes > 0) this.warnOfMissingHooks(delivery);
-    const startedAt = databaseNow(first);
-    const untilDeadlineMs = delivery.deadline === null ? Infinity : delivery.deadline.getTime() - startedAt;
-    const timeoutMs = Math.min(lease.attemptTimeoutMs(), Math.max(1, untilDeadlineMs));
-
-    this.batchedCount += call.others.length;
-    this.parts.cancels.watch(call);
-    const sent = await send(call, timeoutMs, this.shutdown, this.parts.errorDetails);
-    this.parts.cancels.unwatch(call);
-    this.batchedCount -= call.others.length;
-
-    const times = { took: databaseNow(first) - startedAt, endedAt: performance.now() };
-    if (!lease.isProlonged) slot?.sent(speedSampleMs(channel, sent.outcome, times.took), call.others, sent.outcome);
-    if (mustRunAgain(call, sent)) return { type: 'requeued' };
-    if (!lease.isLost) this.batches.learnFrom(call, sent);
-    const type = isInconclusive(call, sent) ? 'inconclusive' : 'outcomes';
-    const { outcomes, listedErrors, returning, isStored } = sent;
-    return { type, outcomes, listedErrors, returning, isStored, startedAt, times };
-  }
-
-  /**
-   * Warns once that the application has no shutdown hooks, when a handler's delivery runs again after a crash. After a
-   * deployment to other hosts, that is the first sign that the old processes were cut off.
-   */
-  private warnOfMissingHooks({ id, channel, destination }: Delivery): void {
-    if (this.hasWarnedOfMissingHooks || !hasHandlers(channel) || hasShutdownHooks()) return;
-    this.hasWarnedOfMissingHooks = true;
-    this.logger.warn(
-      `Delivery ${id} for ${JSON.stringify(handlerNameOf(destination))} runs again, because an earlier attempt never ended. ${shutdownHooksAdvice}`,
-    );
   }
 }
 
@@ -221,17 +179,6 @@ function mayChain(channel: Channel, claim: Claim): boolean {
     undefined;
   const needsScan = hasSharedLimit || hasPriority(channel, claim);
   return isOrdered(claim) && !hasLatestOnlyKey(claim.delivery) && !needsScan;
-}
-
-/**
- * Whether a call has ended through no fault of its deliveries: a wait for a limit has timed out, or one delivery of its
- * batch was cancelled or taken over. They then return to the queue without a counted attempt, unless the handler is
- * still running.
- */
-function mustRunAgain(call: Call, { outcome, returning, hasWaitTimedOut, hasLostClaim }: Sent): boolean {
-  if (hasWaitTimedOut) return true;
-  const hasLostOneOfBatch = call.isShared && (hasLostClaim === true || call.lease.isLost);
-  return hasLostOneOfBatch && outcome.type === 'retry' && returning === undefined;
 }
 
 /** Keeps the slot until a channel that ignores its signal has returned, or the lease has expired. */

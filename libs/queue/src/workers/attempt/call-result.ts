@@ -1,5 +1,6 @@
 import type { Delivery } from '../../core/delivery/delivery';
 import type { Outcome } from '../../core/delivery/outcome';
+import type { Claim } from '../../core/delivery/row';
 import type { BacklogWait } from '../../upkeep/incoming/backlog-check';
 import { detailsOf } from '../send/outcome-details';
 import type { Sent } from '../send/send';
@@ -56,3 +57,15 @@ export interface DeliveredByHand {
   /** The results of the further deliveries in the same call, if the handler has a `batchSize`. */
   readonly others?: readonly DeliveredByHand[];
 }
+
+/**
+ * What the caller does after a call:
+ *
+ * - `refill`: it frees its slot without waiting for the outcomes to be written
+ * - `chain`: it sends the next delivery of the ordering key, which is claimed together with writing the outcome
+ * - `report`: it returns what was written
+ */
+export type AfterCall = 'refill' | 'chain' | 'report';
+
+/** The result for one delivery of a call. `next`: the next delivery of its ordering key, if that was claimed. */
+export type FinishedDelivery = DeliveredByHand & { readonly next?: Claim | undefined };

@@ -30,6 +30,9 @@ const nextEventLoopTurn = (): Promise<void> => new Promise((resolve) => setImmed
  * A worker of a channel. It claims as many due deliveries as it has free slots, sends them concurrently, and refills
  * each slot when it frees up, so that a slow receiver only blocks its own slot. In the backlog of a quick handler, it
  * also claims a little ahead; see `../ahead/README.md`.
+ *
+ * Begin reading at {@link claimWhileDue}. A delivery is claimed in {@link claimRecorded} or {@link scanAndStart}, and
+ * takes its slot in {@link deliver}. The {@link AttemptRunner} then sends it and stores its outcome.
  */
 export class ChannelWorker {
   /** Set by the drain that this worker belongs to. */
@@ -316,13 +319,6 @@ export class ChannelWorker {
     }
   }
 
-  /** Starts claimed deliveries, or returns them to the queue if the worker has begun to stop. */
-  private async startAll(claims: readonly Claim[]): Promise<void> {
-    if (claims.length === 0) return;
-    if (this.stopping) await this.giveBack(claims);
-    else for (const claim of claims) this.start(claim);
-  }
-
   /**
    * Runs one claim on this path.
    *
@@ -343,6 +339,13 @@ export class ChannelWorker {
   /** How many deliveries the next claim may take. */
   private nextClaimSize(): number {
     return Math.min(this.freeSlots, this.maxClaimSize);
+  }
+
+  /** Starts claimed deliveries, or returns them to the queue if the worker has begun to stop. */
+  private async startAll(claims: readonly Claim[]): Promise<void> {
+    if (claims.length === 0) return;
+    if (this.stopping) await this.giveBack(claims);
+    else for (const claim of claims) this.start(claim);
   }
 
   /** Starts a delivery in a free slot. One that has crashed its workers repeatedly is sent alone, or returned. */

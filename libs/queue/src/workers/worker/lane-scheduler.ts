@@ -177,6 +177,68 @@ export class LaneScheduler {
     return this.runExclusively(() => this.claimNow(path, slots));
   }
 
+  /** Does the maintenance that the last scan asked for, and then scans, unless that has claimed deliveries itself. */
+  private async claimNow(path: ScanPath, slots: () => number): Promise<LaneClaims> {
+    const scans = this.scans[path];
+    const chores = slots() > 0 ? await this.doChores(path, slots) : noChoresDone;
+    const isScanDue = chores.claims.length === 0 && slots() > 0 && !scans.cursor.isDone;
+    const found = isScanDue ? await this.scan(path, slots()) : { claims: chores.claims, lookups: 0 };
+    const isUnfinished = scans.pendingChores !== undefined || !scans.cursor.isDone;
+    const more = scanPaths.filter((other) => (other === path ? isUnfinished : chores.readied.includes(other)));
+    return { ...found, more };
+  }
+
+  /** Scans a path once, counts its claims against the limits, and plans the next scan and the maintenance before it. */
+  private async scan(path: ScanPath, slots: number): Promise<Pick<LaneClaims, 'claims' | 'lookups'>> {
+    const releasesBefore = this.capacityReleases;
+    const scanned = await this.claimFromCursor(path, slots);
+    const { claims, visits, start, now } = scanned;
+    const origin = { start, now };
+    for (const claim of claims) this.originsByClaim.set(claim, origin);
+    this.countStarts(claims, visits);
+    for (const { unknown } of visits) if (unknown) this.channel.onUnknown?.(unknown);
+    if (this.onSkipped) {
+      const skippedVisits = visits.filter(({ isHeld, nextKey }) => isHeld || nextKey === null);
+      for (const visit of skippedVisits) this.onSkipped(this.layout.laneOf(visit));
+    }
+
+    const limits = this.lazyLimits(path);
+    this.ahead.backlogs.update(path, visits);
+    this.planNextRound(path, scanned, this.capacityReleases > releasesBefore, limits);
+    this.updateOverflows(path, visits, limits);
+    this.updateSlowLaneQueue(path, scanned, limits);
+    this.planChores(path, scanned);
+    return { claims, lookups: visits.at(-1)?.lookups ?? 0 };
+  }
+
+  /** Runs the scan statement from the cursor, or from a slow lane whose turn in the queue of slow lanes has come. */
+  private async claimFromCursor(path: ScanPath, free: number): Promise<ScanResult> {
+    const { cursor, slowLanes, levels } = this.scans[path];
+    const floors = await this.floors.forScan(path);
+    const limits = levels.beforeScan(this.ahead.closeQueues(path, this.limits()));
+    const detour = slowLanes.takeNextScan(limits, cursor.nextGroup);
+    if (detour) cursor.detourTo(detour);
+    const slots = Math.min(free, detour?.slots ?? free);
+    return this.runScan(path, { slots, cursor, limits, floors }, () => this.shouldReadHeldKeys());
+  }
+
+  /** Runs the scan statement of a path. */
+  private async runScan(
+    path: ScanPath,
+    scan: Omit<ScanRequest, 'channel' | 'lease'>,
+    readsHeldKeys: () => boolean,
+  ): Promise<ScanResult> {
+    const request = { ...scan, channel: this.channel.name, lease: this.channel.lease };
+    if (path === 'ordered') {
+      const probing = probeSchedule(this.channel);
+      return this.claimer.claimHeads({ ...request, probing, readsHeld: readsHeldKeys() });
+    }
+    const scanned = await this.claimer.claimLanes(request);
+    if (scan.floors) this.floors.raise(scanned.claims);
+    this.trackHeldHandlers(scanned.visits, scanned.anyHeld);
+    return scanned;
+  }
+
   /**
    * Claims ahead on a path, if one of its queues of waiting claims is low.
    *
@@ -461,17 +523,6 @@ export class LaneScheduler {
     return paths;
   }
 
-  /** Does the maintenance that the last scan asked for, and then scans, unless that has claimed deliveries itself. */
-  private async claimNow(path: ScanPath, slots: () => number): Promise<LaneClaims> {
-    const scans = this.scans[path];
-    const chores = slots() > 0 ? await this.doChores(path, slots) : noChoresDone;
-    const isScanDue = chores.claims.length === 0 && slots() > 0 && !scans.cursor.isDone;
-    const found = isScanDue ? await this.scan(path, slots()) : { claims: chores.claims, lookups: 0 };
-    const isUnfinished = scans.pendingChores !== undefined || !scans.cursor.isDone;
-    const more = scanPaths.filter((other) => (other === path ? isUnfinished : chores.readied.includes(other)));
-    return { ...found, more };
-  }
-
   /** Does the maintenance that the last scan of this path asked for, and claims what is due in held lanes. */
   private async doChores(path: ScanPath, slots: () => number): Promise<ChoresDone> {
     const { pendingChores } = this.scans[path];
@@ -492,57 +543,6 @@ export class LaneScheduler {
     else if (woken === 0) this.nextWakeAt = performance.now() + wakeParkedDelayMs;
     const claims = path === 'lane' ? await this.claimInHeldLanes(pendingChores, parked, slots).catch(() => []) : [];
     return { readied, claims };
-  }
-
-  /** Runs the scan statement from the cursor, or from a slow lane whose turn in the queue of slow lanes has come. */
-  private async claimFromCursor(path: ScanPath, free: number): Promise<ScanResult> {
-    const { cursor, slowLanes, levels } = this.scans[path];
-    const floors = await this.floors.forScan(path);
-    const limits = levels.beforeScan(this.ahead.closeQueues(path, this.limits()));
-    const detour = slowLanes.takeNextScan(limits, cursor.nextGroup);
-    if (detour) cursor.detourTo(detour);
-    const slots = Math.min(free, detour?.slots ?? free);
-    return this.runScan(path, { slots, cursor, limits, floors }, () => this.shouldReadHeldKeys());
-  }
-
-  /** Runs the scan statement of a path. */
-  private async runScan(
-    path: ScanPath,
-    scan: Omit<ScanRequest, 'channel' | 'lease'>,
-    readsHeldKeys: () => boolean,
-  ): Promise<ScanResult> {
-    const request = { ...scan, channel: this.channel.name, lease: this.channel.lease };
-    if (path === 'ordered') {
-      const probing = probeSchedule(this.channel);
-      return this.claimer.claimHeads({ ...request, probing, readsHeld: readsHeldKeys() });
-    }
-    const scanned = await this.claimer.claimLanes(request);
-    if (scan.floors) this.floors.raise(scanned.claims);
-    this.trackHeldHandlers(scanned.visits, scanned.anyHeld);
-    return scanned;
-  }
-
-  /** Scans a path once, counts its claims against the limits, and plans the next scan and the maintenance before it. */
-  private async scan(path: ScanPath, slots: number): Promise<Pick<LaneClaims, 'claims' | 'lookups'>> {
-    const releasesBefore = this.capacityReleases;
-    const scanned = await this.claimFromCursor(path, slots);
-    const { claims, visits, start, now } = scanned;
-    const origin = { start, now };
-    for (const claim of claims) this.originsByClaim.set(claim, origin);
-    this.countStarts(claims, visits);
-    for (const { unknown } of visits) if (unknown) this.channel.onUnknown?.(unknown);
-    if (this.onSkipped) {
-      const skippedVisits = visits.filter(({ isHeld, nextKey }) => isHeld || nextKey === null);
-      for (const visit of skippedVisits) this.onSkipped(this.layout.laneOf(visit));
-    }
-
-    const limits = this.lazyLimits(path);
-    this.ahead.backlogs.update(path, visits);
-    this.planNextRound(path, scanned, this.capacityReleases > releasesBefore, limits);
-    this.updateOverflows(path, visits, limits);
-    this.updateSlowLaneQueue(path, scanned, limits);
-    this.planChores(path, scanned);
-    return { claims, lookups: visits.at(-1)?.lookups ?? 0 };
   }
 
   /**
