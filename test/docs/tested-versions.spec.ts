@@ -11,7 +11,7 @@ it('lists the versions of clients that the tests install, and the weekly run upd
   const installed = [devDependencies, other.dependencies, older.dependencies]
     .flatMap((each) => Object.entries(each))
     .map(([name, version]) => /^npm:(.+)@(.+)$/.exec(version)?.slice(1) ?? [name, version]);
-  const section = /## Tested versions(.*?)\n## /s.exec(read('docs/reference/versions-and-speed.md'))![1]!;
+  const section = /## Tested versions(.*?)\n## /s.exec(read('test/README.md'))![1]!;
   const rows = [...section.matchAll(/^\| `(.+?)` +\| (.+?) +\|$/gm)];
   expect(rows.length).toBeGreaterThan(10);
   for (const [, name, listed] of rows) {
