@@ -12,6 +12,7 @@ import {
   queuedEmail,
 } from 'nest-deliveries/email';
 import { Client } from 'pg';
+import { stopBackgroundPasses } from '../support/background-passes';
 import { handlerOf } from '../support/handlers/handlers';
 import { record } from '../support/fixture';
 import { gate, until } from '../support/until';
@@ -216,6 +217,7 @@ it('is recorded for a subscribed reaction by a process that was rolled back to b
 });
 
 it('adds no statement to an email without this reaction, and none that names the table of queued emails', async () => {
+  stopBackgroundPasses(fixture);
   const imports = [MailerModule.forRoot({ transport: { jsonTransport: true } }), EmailModule.forRoot()];
   const providers = [lettersOf(), handlerOf(gaveUp(wanted, 'letters'), { name: 'lost' })];
   const app = await fixture.startPlain(providers, { imports, pollInterval: '1h', runsOperations: false, workers: 0 });

@@ -21,6 +21,7 @@ import { Client } from 'pg';
 import { Registry } from 'prom-client';
 import { defer } from 'rxjs';
 import type { EntityManager } from 'typeorm';
+import { stopBackgroundPasses } from '../support/background-passes';
 import { record } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { handlerOf, increment, orderPaid, orders, useHandlers } from '../support/handlers/handlers';
@@ -112,6 +113,7 @@ describe('handlers', () => {
   });
 
   it('cost as many queries when a hundred are idle as when one is', async () => {
+    stopBackgroundPasses(fixture);
     const queriesOf = async (count: number) => {
       const handlers = Array.from({ length: count }, (_, n) => handlerOf(orderPaid, { name: `h${n}` }));
       const app = await start(handlers, { ...byHand, pollInterval: '1h', runsOperations: false });

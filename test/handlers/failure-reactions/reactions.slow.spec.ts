@@ -14,6 +14,7 @@ import { email, emailAddress, EmailHandler } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { received } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
+import { stopBackgroundPasses } from '../../support/background-passes';
 import { receipt } from '../../support/channels/email-kinds';
 import { startPgBouncer, testWithPgBouncer } from '../../support/servers/pgbouncer';
 import { compileDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
@@ -396,6 +397,7 @@ it('works with the longest names, and for an event without a payload', async () 
 });
 
 it('stores the failure of a handler without a reaction in one statement, also after the reaction was removed', async () => {
+  stopBackgroundPasses(fixture);
   await (await start([exporter(), reaction(heard)])).close();
   let sent!: jest.SpyInstance;
   const watched = exporter({}, () => {
