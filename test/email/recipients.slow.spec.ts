@@ -3,6 +3,7 @@ import { EmailHandler, EmailHealthIndicator, EmailModule, emailSent, nodemailerT
 import { captureLog } from '../support/captured-log';
 import type { TestOptions } from '../support/deliveries-app';
 import { record, useApp } from '../support/fixture';
+import { firstInCi } from '../support/long-run';
 import { until } from '../support/until';
 import { dumpOf, keys } from '../support/channels/email-queue';
 import { receiptTo, statuses, useMail } from './support/harness';
@@ -14,7 +15,8 @@ import { nodemailers, smtpWays } from './support/transports';
 const deferral = '450 4.1.2 Recipient address rejected: Domain not found';
 const refusal = '550 5.1.1 User unknown';
 
-describe.each(Object.entries(smtpWays))('%s', (_, way) => {
+// The last way is the newest nodemailer, which the tests of email handlers below use in CI.
+describe.each(firstInCi(Object.entries(smtpWays), 3))('%s', (_, way) => {
   const mail = useMail();
 
   it('gives each recipient one copy in every mix, also in another process and after an operator’s retry', async () => {
