@@ -1,6 +1,7 @@
 import { Logger } from '@nestjs/common';
 import { DeliveryChannel, deliveryEvent, failed, retry, scheduled } from 'nest-deliveries';
 import { UnrecoverableError, withFinalErrors } from '../docs/integrations/final-errors';
+import { rarePolls } from '../support/deliveries-app';
 import { until } from '../support/until';
 import { batchHandler, views } from './batches/support';
 import { handlerOf, orderPaid, useHandlers } from '../support/handlers/handlers';
@@ -48,31 +49,35 @@ describe('an option of another queue', () => {
     await expect(start).rejects.toThrow(advice);
   });
 
-  it('is refused as an argument of emit, record or the event, and the transaction stays usable', async () => {
-    const { recorder } = await fixture.start([crm]);
-    const loose: any = recorder;
-    await expect(loose.emit(order, { delay: 60_000 })).rejects.toThrow(
-      /^emit\(…\) has no option "delay".* Write delay or notBefore in @DeliveryHandler/,
-    );
-    await expect(loose.emit([order], { runAt: new Date() })).rejects.toThrow('emit(…) has no option "runAt"');
-    expect(() => orderPaid({ orderId: '1' }, { attempts: 3 } as object)).toThrow(
-      /^The event "order_paid" has no option "attempts".* Write maxAttempts/,
-    );
-    await recorder.transaction(async (tx) => {
-      await expect(loose.record(tx, order, { jobId: 'a' })).rejects.toThrow(
-        /^record\(…\) has no option "jobId".*dedupeUntil/,
-      );
-      await recorder.record(tx, order);
-    });
-    expect(await fixture.ended()).toHaveLength(1);
-  });
+  describe('in a call', () => {
+    const app = fixture.share(() => fixture.start([crm], rarePolls));
 
-  it('is not seen in the further arguments of map, nor in an actor or a subject', async () => {
-    const { recorder } = await fixture.start([crm]);
-    await Promise.all([order].map((...all) => (recorder as any).emit(...all)));
-    await recorder.emit([{ orderId: '2' }].map(orderPaid as (payload: { orderId: string }) => typeof order));
-    await recorder.emit(orderPaid({ orderId: '3' }, { actor: 'ada', subject: '3' }));
-    expect(await fixture.ended()).toHaveLength(3);
+    it('is refused as an argument of emit, record or the event, and the transaction stays usable', async () => {
+      const { recorder } = app();
+      const loose: any = recorder;
+      await expect(loose.emit(order, { delay: 60_000 })).rejects.toThrow(
+        /^emit\(…\) has no option "delay".* Write delay or notBefore in @DeliveryHandler/,
+      );
+      await expect(loose.emit([order], { runAt: new Date() })).rejects.toThrow('emit(…) has no option "runAt"');
+      expect(() => orderPaid({ orderId: '1' }, { attempts: 3 } as object)).toThrow(
+        /^The event "order_paid" has no option "attempts".* Write maxAttempts/,
+      );
+      await recorder.transaction(async (tx) => {
+        await expect(loose.record(tx, order, { jobId: 'a' })).rejects.toThrow(
+          /^record\(…\) has no option "jobId".*dedupeUntil/,
+        );
+        await recorder.record(tx, order);
+      });
+      expect(await fixture.ended()).toHaveLength(1);
+    });
+
+    it('is not seen in the further arguments of map, nor in an actor or a subject', async () => {
+      const { recorder } = app();
+      await Promise.all([order].map((...all) => (recorder as any).emit(...all)));
+      await recorder.emit([{ orderId: '2' }].map(orderPaid as (payload: { orderId: string }) => typeof order));
+      await recorder.emit(orderPaid({ orderId: '3' }, { actor: 'ada', subject: '3' }));
+      expect(await fixture.ended()).toHaveLength(3);
+    });
   });
 });
 

@@ -91,6 +91,31 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
     expect(await fixture.counter()).toBe(2);
   });
 
+  // The other clients wrap PostgreSQL's error.
+  if (name === 'TypeORM' || name === 'pg') {
+    it('recorder.transaction rejects if its work has swallowed an SQL error', async () => {
+      const swallowing = shared().recorder.transaction((tx) => caught(runIn(tx, 'SELECT 1/0')));
+      await expect(swallowing).rejects.toMatchObject({ code: '25P02' });
+    });
+  }
+
+  // The option `transaction` has no isolation.
+  if (['TypeORM', 'typeorm-transactional', 'Prisma and @nestjs-cls/transactional'].includes(name)) {
+    it('a joined call never loses its isolation', async () => {
+      const { recorder } = shared();
+      const level = (isolation: 'REPEATABLE READ' | 'SERIALIZABLE') =>
+        recorder.transaction((tx) => runIn(tx, "SELECT current_setting('transaction_isolation') AS level"), {
+          isolation,
+        });
+      expect(await recorder.transaction(() => level('REPEATABLE READ'), { isolation: 'SERIALIZABLE' })).toEqual([
+        { level: 'serializable' },
+      ]);
+      await expect(recorder.transaction(() => level('SERIALIZABLE'))).rejects.toThrow(
+        /needs the isolation SERIALIZABLE.*READ COMMITTED/,
+      );
+    });
+  }
+
   it('work that outlives a commit has its own transaction, and work that outlives a rollback throws', async () => {
     const { recorder, credits } = shared();
     const outlive = async (then: () => unknown) => {
@@ -126,86 +151,69 @@ it.each(firstInCi(allClients, driverCount))('a service joins a transaction of %s
   expect(await fixture.counter()).toBe(1);
 });
 
-it.each(['TypeORM', 'pg'] as const)(
-  'recorder.transaction rejects if its work has swallowed an SQL error, with %s',
-  async (name) => {
-    const { recorder } = await start(name);
-    await expect(recorder.transaction((tx) => caught(runIn(tx, 'SELECT 1/0')))).rejects.toMatchObject({
-      code: '25P02',
-    });
-  },
-);
-
 describe('a joined call', () => {
-  it.each(['TypeORM', 'typeorm-transactional', 'Prisma and @nestjs-cls/transactional'] as const)(
-    'never loses its isolation, with %s',
-    async (name) => {
-      const { recorder } = await start(name);
-      const level = (isolation: 'REPEATABLE READ' | 'SERIALIZABLE') =>
-        recorder.transaction((tx) => runIn(tx, "SELECT current_setting('transaction_isolation') AS level"), {
-          isolation,
+  describe('with Drizzle', () => {
+    const shared = fixture.share(() => start('Drizzle and @nestjs-cls/transactional', undefined, rarePolls));
+
+    it.each([
+      ['commit', () => undefined, 1],
+      ['rollback', undo, 0],
+    ])('that was not awaited ends before the %s', async (_, then, counter) => {
+      const { recorder } = shared();
+      const [begun, returned] = [gate(), gate()];
+      const outer = recorder.transaction(async () => {
+        const audit = recorder.transaction(async (tx) => {
+          begun.open();
+          await returned.passed;
+          await runIn(tx, 'SELECT pg_sleep(0.05)::text');
+          await runIn(tx, increment);
         });
-      expect(await recorder.transaction(() => level('REPEATABLE READ'), { isolation: 'SERIALIZABLE' })).toEqual([
-        { level: 'serializable' },
-      ]);
-      await expect(recorder.transaction(() => level('SERIALIZABLE'))).rejects.toThrow(
-        /needs the isolation SERIALIZABLE.*READ COMMITTED/,
-      );
-    },
-  );
-
-  it.each([
-    ['commit', () => undefined, 1],
-    ['rollback', undo, 0],
-  ])('that was not awaited ends before the %s', async (_, then, counter) => {
-    const { recorder } = await start('Drizzle and @nestjs-cls/transactional');
-    const [begun, returned] = [gate(), gate()];
-    const outer = recorder.transaction(async () => {
-      const audit = recorder.transaction(async (tx) => {
-        begun.open();
-        await returned.passed;
-        await runIn(tx, 'SELECT pg_sleep(0.05)::text');
-        await runIn(tx, increment);
+        void caught(audit);
+        await begun.passed;
+        returned.open();
+        await then();
       });
-      void caught(audit);
-      await begun.passed;
-      returned.open();
-      await then();
+      await caught(outer);
+      expect(await fixture.counter()).toBe(counter);
     });
-    await caught(outer);
-    expect(await fixture.counter()).toBe(counter);
   });
 
-  it('can run beside a call of record', async () => {
-    const { recorder, credits } = await start('TypeORM');
-    await recorder.transaction((tx) => Promise.all([credits.grant(), recorder.record(tx, orders(1)), credits.grant()]));
-    expect(await fixture.ended()).toHaveLength(1);
-    expect(await fixture.counter()).toBe(2);
-  });
+  describe('with TypeORM', () => {
+    const shared = fixture.share(() => start('TypeORM', undefined, rarePolls));
 
-  it('that fails rolls everything back if it would undo what its caller wrote meanwhile', async () => {
-    const { recorder } = await start('TypeORM');
-    const [begun, written] = [gate(), gate()];
-    const outer = recorder.transaction(async (tx) => {
-      const audit = caught(recorder.transaction(() => (begun.open(), written.passed.then(undo))));
-      await begun.passed;
-      await tx.query(increment);
-      written.open();
-      await audit;
+    it('can run beside a call of record', async () => {
+      const { recorder, credits } = shared();
+      await recorder.transaction((tx) =>
+        Promise.all([credits.grant(), recorder.record(tx, orders(1)), credits.grant()]),
+      );
+      expect(await fixture.ended()).toHaveLength(1);
+      expect(await fixture.counter()).toBe(2);
     });
-    await expect(outer).rejects.toThrow(/Await recorder\.transaction/);
-  });
 
-  it('throws after the call that started it was undone', async () => {
-    const { recorder, credits } = await start('TypeORM');
-    const over = gate();
-    await recorder.transaction(async () => {
-      let later!: Promise<unknown>;
-      await caught(recorder.transaction(() => ((later = caught(over.passed.then(() => credits.grant()))), undo())));
-      over.open();
-      expect(await later).toBeInstanceOf(TransactionRequiredError);
+    it('that fails rolls everything back if it would undo what its caller wrote meanwhile', async () => {
+      const { recorder } = shared();
+      const [begun, written] = [gate(), gate()];
+      const outer = recorder.transaction(async (tx) => {
+        const audit = caught(recorder.transaction(() => (begun.open(), written.passed.then(undo))));
+        await begun.passed;
+        await tx.query(increment);
+        written.open();
+        await audit;
+      });
+      await expect(outer).rejects.toThrow(/Await recorder\.transaction/);
     });
-    expect(await fixture.counter()).toBe(0);
+
+    it('throws after the call that started it was undone', async () => {
+      const { recorder, credits } = shared();
+      const over = gate();
+      await recorder.transaction(async () => {
+        let later!: Promise<unknown>;
+        await caught(recorder.transaction(() => ((later = caught(over.passed.then(() => credits.grant()))), undo())));
+        over.open();
+        expect(await later).toBeInstanceOf(TransactionRequiredError);
+      });
+      expect(await fixture.counter()).toBe(0);
+    });
   });
 });
 
@@ -266,17 +274,18 @@ it('runs the hooks of typeorm-transactional', async () => {
 it.each(['TypeORM', 'Prisma', 'pg'] as const)(
   'a handler whose helper commits fails permanently, with %s',
   async (name) => {
-    for (const then of [() => undefined, undo]) {
-      const app = await start(name, async ({ tx }) => {
-        for (const text of ['BEGIN', increment, 'COMMIT']) {
-          await (name === 'Prisma' ? tx.$executeRawUnsafe(text) : tx.query(text));
-        }
-        await then();
-      });
+    let then: () => unknown;
+    const app = await start(name, async ({ tx }) => {
+      for (const text of ['BEGIN', increment, 'COMMIT']) {
+        await (name === 'Prisma' ? tx.$executeRawUnsafe(text) : tx.query(text));
+      }
+      await then();
+    });
+    for (then of [() => undefined, undo]) {
       await record(app, ...orders(1));
       await until('it was attempted', async () => (await fixture.deliveries()).every(({ error }) => error));
-      await app.close();
     }
+    await app.close();
     expect(await fixture.deliveries()).toMatchObject(
       Array(2).fill({ status: 'failed', attempts: 1, error: 'committed_early' }),
     );

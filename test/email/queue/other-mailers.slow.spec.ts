@@ -46,22 +46,28 @@ it.each([
   expect(sendMail.mock.calls).toEqual([[expect.objectContaining(mail)]]);
 });
 
-it.each([{ from: undefined }, { from: null, replyTo: bob }, { from: ' ', sender: bob }])(
-  'retries a deferred copy of %p with the same envelope sender',
-  async (more) => {
-    const senders: string[] = [];
+describe('a deferred copy', () => {
+  let senders: string[];
+  const app = fixture.share(async () => {
     const relay = await startRelay(
       { onRecipient: (address) => (address === bob && senders.length === 1 ? 450 : undefined) },
       { onMailFrom: ({ address }, _session, done) => (senders.push(address), done()) },
     );
-    const { emails } = await fixture.start({ email: { transport: nodemailerTransport(smtpTo(fixture.keep(relay))) } });
+    return fixture.start({ email: { transport: nodemailerTransport(smtpTo(fixture.keep(relay))) } });
+  });
 
-    await emails.sendMail({ ...reset, cc: bob, ...more });
+  it.each([{ from: undefined }, { from: null, replyTo: bob }, { from: ' ', sender: bob }])(
+    'of %p is retried with the same envelope sender',
+    async (more) => {
+      senders = [];
 
-    await fixture.ended();
-    expect(senders).toEqual([from.address, from.address]);
-  },
-);
+      await app().emails.sendMail({ ...reset, cc: bob, ...more });
+
+      await fixture.ended();
+      expect(senders).toEqual([from.address, from.address]);
+    },
+  );
+});
 
 describe('an address in the form { email, name }', () => {
   const to = { email: ada, name: 'Ada' };
@@ -147,17 +153,22 @@ describe("the manual's recipe for Resend", () => {
     expect((await outcomes()).toSorted()).toEqual(expected);
   });
 
-  it.each<[string, string, Answer[]]>([
-    ['a lost response', 'succeeded', ['lost', errorWith(503)]],
-    ["a gateway's timeout", 'succeeded', [errorWith(504)]],
-    ['an internal error', 'succeeded', [errorWith(500)]],
-    ["a CDN's timeout", 'succeeded', [errorWith(524)]],
-    ['a throttle', 'failed 409', [errorWith(429)]],
-    ['an outage of the provider', 'failed 409', [errorWith(503)]],
-  ])('ends an email with a used key after %s as %s', async (_, outcome, earlier) => {
-    const { emails } = await start([...earlier, usedKey]);
-    await emails.sendMail(reset);
-    expect(await outcomes()).toEqual([outcome]);
+  describe('after an error', () => {
+    const answers: Answer[] = [];
+    const app = fixture.share(() => start(answers));
+
+    it.each<[string, string, Answer[]]>([
+      ['a lost response', 'succeeded', ['lost', errorWith(503)]],
+      ["a gateway's timeout", 'succeeded', [errorWith(504)]],
+      ['an internal error', 'succeeded', [errorWith(500)]],
+      ["a CDN's timeout", 'succeeded', [errorWith(524)]],
+      ['a throttle', 'failed 409', [errorWith(429)]],
+      ['an outage of the provider', 'failed 409', [errorWith(503)]],
+    ])('such as %s, ends an email with a used key as %s', async (_, outcome, earlier) => {
+      answers.splice(0, Infinity, ...earlier, usedKey);
+      await app().emails.sendMail(reset);
+      expect(await outcomes()).toEqual([outcome]);
+    });
   });
 
   it('takes a used key for a sent email after a worker has lost its lease', async () => {

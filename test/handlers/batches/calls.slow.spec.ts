@@ -7,6 +7,7 @@ import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { noWorkers, sendAll } from '../../support/handlers/jobs';
 import { handlerOf, useHandlers } from '../../support/handlers/handlers';
+import { shareBatchHandlers } from './shared-handlers';
 import { batchHandler, pageViewed, type View, views } from './support';
 
 const fixture = useHandlers();
@@ -35,6 +36,8 @@ async function send(count: number, run?: (payloads: View[]) => unknown): Promise
   await sendAll(app);
   return calls;
 }
+
+const addHandler = shareBatchHandlers(fixture);
 
 const states = async () =>
   (await fixture.rows()).map(({ status, attempts, last_error }) => `${status} ${attempts} ${last_error ?? ''}`.trim());
@@ -84,12 +87,11 @@ describe('a call', () => {
   });
 
   it.each([
-    ['tenants', { tenant: ({ n }: View) => n % 2 }],
-    ['priorities', { priority: ({ n }: View) => 1 + (n % 2) }],
-  ])('never mixes %s', async (_, options) => {
-    const { provider, calls } = batchHandler({ batchSize: 10, ...options });
-    await sendAll(await startWith(views(6), provider));
-    expect(calls.map(String)).toEqual(['0,2,4', '1,3,5']);
+    ['tenants', addHandler({ batchSize: 10, tenant: ({ n }) => n % 2 })],
+    ['priorities', addHandler({ batchSize: 10, priority: ({ n }) => 1 + (n % 2) })],
+  ])('never mixes %s', async (_, handler) => {
+    await handler.send(6);
+    expect(handler.calls.map(String)).toEqual(['0,2,4', '1,3,5']);
   });
 
   it('never mixes event types', async () => {
@@ -100,16 +102,18 @@ describe('a call', () => {
     expect(calls.map(String)).toEqual(['0,2', '1,3']);
   });
 
+  const withMaxAge = addHandler({ batchSize: 10, maxAge: '1h' });
+
   it('leaves out deliveries that are not due, have expired, or are locked', async () => {
-    const { provider, calls } = batchHandler({ batchSize: 10, maxAge: '1h' });
-    const app = await startWith(views(5), provider);
+    const { app, calls, recordViews } = withMaxAge;
+    await recordViews(5);
     await database.query(`
       UPDATE deliveries.deliveries SET due_at = now() + interval '1 minute' WHERE payload->>'n' = '1';
       UPDATE deliveries.deliveries SET waiting_since = now() - interval '61 minutes' WHERE payload->>'n' = '2';
       UPDATE deliveries.deliveries SET due_at = due_at - interval '1 s' WHERE payload->>'n' = '0'`);
-    await app.dataSource.transaction(async (tx) => {
+    await app().dataSource.transaction(async (tx) => {
       await tx.query(`SELECT FROM deliveries.deliveries WHERE payload->>'n' = '3' FOR UPDATE`);
-      await sendAll(app);
+      await sendAll(app());
     });
 
     expect(calls).toEqual([[0, 4]]);
@@ -201,24 +205,32 @@ describe('the result of a call', () => {
     expect(await states()).toEqual(Array(2).fill('succeeded 1'));
   });
 
+  const answeringSecond = (outcome: unknown) => addHandler({ batchSize: 3 }, () => [undefined, outcome, undefined]);
+
   it.each([
-    ['retryAfter', retry(429, { retryAfter: 600_000 }), 'pending 1 429'],
-    ['postponed', postponed('10m'), 'pending 0'],
-  ])('holds the handler if one payload asks for that with %s', async (_, outcome, state) => {
-    const { provider } = batchHandler({ batchSize: 3 }, () => [undefined, outcome, undefined]);
-    await (await startWith(views(3), provider)).workers.sendDue();
+    ['retryAfter', answeringSecond(retry(429, { retryAfter: 600_000 })), 'pending 1 429'],
+    ['postponed', answeringSecond(postponed('10m')), 'pending 0'],
+  ])('holds the handler if one payload asks for that with %s', async (_, { app, recordViews }, state) => {
+    await recordViews(3);
+    await app().workers.sendDue();
     expect(await states()).toEqual(['succeeded 1', state, 'succeeded 1']);
     const held = `SELECT FROM deliveries.delivery_lanes WHERE held_until > now() + interval '9 minutes'`;
     await until('the handler is held', async () => (await database.query(held)).length);
   });
 
+  const returning = (result: unknown, options = {}) =>
+    addHandler({ batchSize: 10, ...noRetrySoon, ...options }, () => result);
+
   it.each([
-    ['of another length', [failed('schema')], {}, 'must have the length of its batch, 2; got 1'],
-    ['with a function', [undefined, failed], {}, 'returned the function failed without calling it'],
-    ['of a transaction', [undefined, failed('schema')], { transactional: true }, 'commits for all payloads or none'],
-  ])('is an error if it is a list %s', async (_, result, options, message) => {
-    const { provider } = batchHandler({ batchSize: 10, ...noRetrySoon, ...options }, () => result);
-    await sendAll(await startWith(views(2), provider));
+    ['of another length', returning([failed('schema')]), 'must have the length of its batch, 2; got 1'],
+    ['with a function', returning([undefined, failed]), 'returned the function failed without calling it'],
+    [
+      'of a transaction',
+      returning([undefined, failed('schema')], { transactional: true }),
+      'commits for all payloads or none',
+    ],
+  ])('is an error if it is a list %s', async (_, handler, message) => {
+    await handler.send(2);
     expect(await states()).toEqual(Array(2).fill('pending 1 TypeError'));
     expect(fixture.errors).toEqual([expect.stringContaining(message)]);
   });
@@ -251,9 +263,10 @@ describe('a bad payload', () => {
     expect(firstAttempts).toEqual(Array(4).fill({ error_class: 'RangeError' }));
   });
 
+  const withOneAttempt = addHandler({ batchSize: 4, maxAttempts: 1 }, throwsAt(2));
+
   it('fails them all with maxAttempts: 1', async () => {
-    const { provider } = batchHandler({ batchSize: 4, maxAttempts: 1 }, throwsAt(2));
-    await sendAll(await startWith(views(4), provider));
+    await withOneAttempt.send(4);
     expect(await states()).toEqual(Array(4).fill('failed 1 RangeError'));
   });
 
@@ -305,10 +318,10 @@ describe('a long call', () => {
     expect(calls.map(String)).toEqual(['0,1,2', '1,2']);
   });
 
+  const timingOut = addHandler({ ...long, sendTimeout: 100 }, (_, { signal }) => delay(60_000, undefined, { signal }));
+
   it('has one sendTimeout for all its deliveries', async () => {
-    const options = { ...long, sendTimeout: 100 };
-    const { provider } = batchHandler(options, (_, { signal }) => delay(60_000, undefined, { signal }));
-    await sendAll(await startWith(views(3), provider));
+    await timingOut.send(3);
     expect(await states()).toEqual(Array(3).fill('pending 1 timeout'));
   });
 

@@ -3,25 +3,29 @@ import { WorkerDatabase } from '../../../libs/queue/src/database/connections/wor
 import { record } from '../../support/fixture';
 import { noWorkers, sendAll } from '../../support/handlers/jobs';
 import { useHandlers } from '../../support/handlers/handlers';
+import { shareBatchHandlers } from './shared-handlers';
 import { batchHandler, views } from './support';
 
 const fixture = useHandlers();
 const sizesOf = (calls: readonly number[][]): number[] => calls.map(({ length }) => length);
 
-it.each([
-  [150_000, [100]],
-  [240_000, [71, 29]],
-])('a batch stops at about 16 MiB, also if PostgreSQL compresses payloads of %d bytes', async (bytes, sizes) => {
-  const { provider, calls } = batchHandler({ batchSize: 1_000 });
-  const app = await fixture.start([provider], noWorkers);
-  await record(app, ...views(100));
-  const addText = `UPDATE deliveries.deliveries SET payload = payload || jsonb_build_object('text', repeat('x', $1))`;
-  await fixture.database.query(addText, [bytes]);
+describe('a batch', () => {
+  const addHandler = shareBatchHandlers(fixture);
 
-  await sendAll(app);
+  it.each([
+    [150_000, addHandler({ batchSize: 1_000 }), [100]],
+    [240_000, addHandler({ batchSize: 1_000 }), [71, 29]],
+  ])('stops at about 16 MiB, also if PostgreSQL compresses payloads of %d bytes', async (bytes, handler, sizes) => {
+    const { app, calls, recordViews } = handler;
+    await recordViews(100);
+    const addText = `UPDATE deliveries.deliveries SET payload = payload || jsonb_build_object('text', repeat('x', $1))`;
+    await fixture.database.query(addText, [bytes]);
 
-  expect(sizesOf(calls)).toEqual(sizes);
-  expect(await fixture.ended()).toMatchObject(Array(100).fill({ status: 'succeeded', attempts: 1 }));
+    await sendAll(app());
+
+    expect(sizesOf(calls)).toEqual(sizes);
+    expect(await fixture.ended()).toMatchObject(Array(100).fill({ status: 'succeeded', attempts: 1 }));
+  });
 });
 
 /** Makes the next claims of batches end with these errors, each after ten seconds by the process's clock. */

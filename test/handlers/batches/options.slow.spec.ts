@@ -54,12 +54,15 @@ it('an email handler refuses batchSize at the start', async () => {
   await expect(fixture.start([Receipts], { imports })).rejects.toThrow(/batchSize is only for a @DeliveryHandler/);
 });
 
-it.each([
-  ['is 1 by default', {}, {}, 1],
-  ['can be set in the decorator', { concurrency: 3 }, {}, 3],
-  ['can be set by name', {}, { analytics: { concurrency: 4 } }, 4],
-])('the concurrency of a handler with batchSize %s', async (_, options, byName, concurrency) => {
-  const { provider } = batchHandler({ batchSize: 1_000, ...options });
-  const { operations } = await fixture.start([provider], { handlers: { byName } });
-  expect(await operations.handlers()).toMatchObject([{ settings: { batchSize: 1_000, concurrency } }]);
+it('the concurrency of a handler with batchSize is 1 by default, and can be set in the decorator or by name', async () => {
+  const providers = [{ name: 'by-default' }, { name: 'by-decorator', concurrency: 3 }, { name: 'by-name' }].map(
+    (options) => batchHandler({ batchSize: 1_000, ...options }).provider,
+  );
+  const { operations } = await fixture.start(providers, { handlers: { byName: { 'by-name': { concurrency: 4 } } } });
+  const handlers = await operations.handlers();
+  expect(Object.fromEntries(handlers.map(({ name, settings }) => [name, settings]))).toMatchObject({
+    'by-default': { batchSize: 1_000, concurrency: 1 },
+    'by-decorator': { batchSize: 1_000, concurrency: 3 },
+    'by-name': { batchSize: 1_000, concurrency: 4 },
+  });
 });

@@ -9,6 +9,7 @@ import { gate, until } from '../../support/until';
 import { controlSendTimeout } from '../../support/waits';
 import { noWorkers, sendAll } from '../../support/handlers/jobs';
 import { useHandlers } from '../../support/handlers/handlers';
+import { shareBatchHandlers } from './shared-handlers';
 import { batchHandler, type View, views } from './support';
 
 const fixture = useHandlers();
@@ -256,12 +257,15 @@ describe('a shared retry', () => {
 });
 
 describe('an Error in the list that a handler returns', () => {
-  const options = { batchSize: 10, retry: ['1h'] } as const;
+  const addHandler = shareBatchHandlers(fixture);
+  const returning = (list: unknown[], options = {}) =>
+    addHandler({ batchSize: 10, batchRetries: true, retry: ['1h'], ...options }, () => list);
   const errors = async () => (await fixture.rows()).map(({ status, last_error }) => `${status} ${last_error}`);
 
+  const withMixedList = returning([{ id: 1 }, new RangeError('down'), failed('schema')]);
+
   it('retries its delivery, and is logged and stored with that one', async () => {
-    const { provider } = withBatchRetries(options, () => [{ id: 1 }, new RangeError('down'), failed('schema')]);
-    await sendAll(await recordBacklog(provider, 3));
+    await withMixedList.send(3);
 
     expect(await errors()).toEqual(['succeeded null', 'pending RangeError', 'failed schema']);
     const { id } = (await fixture.rows())[1];
@@ -272,19 +276,22 @@ describe('an Error in the list that a handler returns', () => {
   });
 
   it.each([
-    ['has no other outcome', 2, {}, [undefined, new RangeError('down')], ['succeeded null', 'pending RangeError']],
-    ['has one item', 1, {}, [new RangeError('down')], ['pending RangeError']],
-    ['has another length', 3, {}, [new RangeError('down')], Array(3).fill('pending RangeError')],
+    [
+      'has no other outcome',
+      2,
+      returning([undefined, new RangeError('down')]),
+      ['succeeded null', 'pending RangeError'],
+    ],
+    ['has one item', 1, returning([new RangeError('down')]), ['pending RangeError']],
+    ['has another length', 3, returning([new RangeError('down')]), Array(3).fill('pending RangeError')],
     [
       'ends a transaction',
       2,
-      { transactional: true },
-      [1, new RangeError('down')],
+      returning([1, new RangeError('down')], { transactional: true }),
       Array(2).fill('pending RangeError'),
     ],
-  ])('is no success if the list %s', async (_, count, more, list, expected) => {
-    const { provider } = withBatchRetries({ ...options, ...more }, () => list);
-    await sendAll(await recordBacklog(provider, count));
+  ])('is no success if the list %s', async (_, count, { send }, expected) => {
+    await send(count);
     expect(await errors()).toEqual(expected);
   });
 });

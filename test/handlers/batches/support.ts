@@ -25,7 +25,7 @@ export const views = (count: number, from = 0, more: Partial<View> = {}): Delive
  * @returns the provider, and the `n` of the payloads in each call
  */
 export function batchHandler(
-  options: Omit<BatchHandlerOptions<View>, 'name'>,
+  options: Omit<BatchHandlerOptions<View>, 'name'> & { readonly name?: string },
   run: (payloads: View[], handling: BatchHandling<any>) => unknown = () => undefined,
   events: readonly Handled<View>[] = [pageViewed],
 ): { provider: Type; calls: number[][] } {

@@ -5,6 +5,7 @@ import type { AroundHandler, BatchHandlerOptions } from 'nest-deliveries';
 import { record } from '../../support/fixture';
 import { noWorkers, sendAll } from '../../support/handlers/jobs';
 import { handlerOf, useHandlers } from '../../support/handlers/handlers';
+import { shareBatchHandlers } from './shared-handlers';
 import { batchHandler, pageViewed, type View } from './support';
 
 const fixture = useHandlers();
@@ -33,30 +34,35 @@ it.each<[string, Partial<BatchHandlerOptions<View>>, string[]]>([
   expect(await fixture.ended()).toMatchObject(Array(9).fill({ status: 'succeeded', attempts: 1 }));
 });
 
-it.each([
-  ['returns nothing', () => currentShop.getStore()],
-  ['throws', () => currentShop.getStore()!.toLowerCase()],
-])('the stored tenant counts if the tenant function %s outside a request', async (_, tenant) => {
-  const { provider, calls } = batchHandler({ batchSize: 10, tenant });
-  const app = await fixture.start([provider], noWorkers);
-  await currentShop.run('a', () => record(app, ...viewsOfShops('aa')));
-  await currentShop.run('b', () => record(app, ...viewsOfShops('bb', 2)));
-  await sendAll(app);
-  expect(calls.map(String)).toEqual(['0,1', '2,3']);
-  expect(fixture.warnings).toEqual([]);
-});
+describe('without around', () => {
+  const addHandler = shareBatchHandlers(fixture);
+  const withTenant = (tenant: () => string | null | undefined) => addHandler({ batchSize: 10, tenant });
 
-it.each([
-  ['has a fallback outside a request', () => currentShop.getStore() ?? 'system', /must depend on the event alone/],
-  ['is random', () => randomUUID(), /must depend on the event alone/],
-  ['returns nothing for these events', () => null, /stored without a tenant/],
-])('one warning explains the calls with one payload if the tenant function %s', async (_, tenant, warning) => {
-  const { provider, calls } = batchHandler({ batchSize: 10, tenant });
-  const app = await fixture.start([provider], noWorkers);
-  await currentShop.run('a', () => record(app, ...viewsOfShops('aaa')));
-  await sendAll(app);
-  expect(calls.map(String).toSorted()).toEqual(['0', '1', '2']);
-  expect(fixture.warnings).toEqual([expect.stringMatching(warning)]);
+  it.each([
+    ['returns nothing', withTenant(() => currentShop.getStore())],
+    ['throws', withTenant(() => currentShop.getStore()!.toLowerCase())],
+  ])('the stored tenant counts if the tenant function %s outside a request', async (_, { app, calls, recordViews }) => {
+    await currentShop.run('a', () => recordViews(2));
+    await currentShop.run('b', () => recordViews(2, 2));
+    await sendAll(app());
+    expect(calls.map(String)).toEqual(['0,1', '2,3']);
+    expect(fixture.warnings).toEqual([]);
+  });
+
+  it.each([
+    [
+      'has a fallback outside a request',
+      withTenant(() => currentShop.getStore() ?? 'system'),
+      /must depend on the event alone/,
+    ],
+    ['is random', withTenant(() => randomUUID()), /must depend on the event alone/],
+    ['returns nothing for these events', withTenant(() => null), /stored without a tenant/],
+  ])('one warning explains the calls with one payload if the tenant function %s', async (_, handler, warning) => {
+    await currentShop.run('a', () => handler.recordViews(3));
+    await sendAll(handler.app());
+    expect(handler.calls.map(String).toSorted()).toEqual(['0', '1', '2']);
+    expect(fixture.warnings).toEqual([expect.stringMatching(warning)]);
+  });
 });
 
 it.each([
@@ -70,15 +76,18 @@ it.each([
   await expect(fixture.start([provider], { handlers: { around } })).rejects.toThrow(message);
 });
 
-it.each([
-  ['alone', {}, ['0,1,2,3']],
-  ['beside a priority', { priority: ({ n }: View) => (n < 2 ? 9 : 1) }, ['0,1', '2,3']],
-])("tenant: 'all' %s lets customers share a call, and isn't stored", async (_, options, expectedCalls) => {
-  const { provider, calls } = batchHandler({ batchSize: 10, tenant: 'all', ...options });
-  const app = await fixture.start([provider], { ...noWorkers, handlers: { around } });
-  await record(app, ...viewsOfShops('abab'));
-  await sendAll(app);
-  expect(calls.map(String).toSorted()).toEqual(expectedCalls);
-  expect(await fixture.rows(`tenant LIKE '%all%'`)).toEqual([]);
-  expect(fixture.warnings).toEqual([]);
+describe("tenant: 'all'", () => {
+  const addHandler = shareBatchHandlers(fixture, { handlers: { around } });
+  const forAll = { batchSize: 10, tenant: 'all' } as const;
+
+  it.each([
+    ['alone', addHandler(forAll), ['0,1,2,3']],
+    ['beside a priority', addHandler({ ...forAll, priority: ({ n }) => (n < 2 ? 9 : 1) }), ['0,1', '2,3']],
+  ])("%s lets customers share a call, and isn't stored", async (_, { app, viewed, calls }, expectedCalls) => {
+    await record(app(), ...viewsOfShops('abab').map(({ payload }) => viewed(payload)));
+    await sendAll(app());
+    expect(calls.map(String).toSorted()).toEqual(expectedCalls);
+    expect(await fixture.rows(`tenant LIKE '%all%'`)).toEqual([]);
+    expect(fixture.warnings).toEqual([]);
+  });
 });

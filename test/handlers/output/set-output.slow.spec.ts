@@ -116,6 +116,12 @@ describe('with the default options, setOutput', () => {
     end();
   });
 
+  it('says to pass the delivery if it gets its id', async () => {
+    const refused = withHandler().operations.setOutput(randomUUID() as never, { percent: 1 });
+
+    await expect(refused).rejects.toThrow('not its id. Write setOutput(delivery, …)');
+  });
+
   it('on a locked row blocks neither its handler nor the outputs of others', async () => {
     const { app, eventId, job, jobs, end } = await runningJob(withHandler);
     const locker = new Client(fixture.database.url);
@@ -385,11 +391,4 @@ describe('no table has the output', () => {
     expect(await tablesWith('personal')).toEqual([]);
     expect([...fixture.errors, ...warnings()].join()).not.toContain('personal');
   });
-});
-
-it('says to pass the delivery if it gets its id', async () => {
-  const { operations } = await fixture.startExports(() => undefined);
-  const refused = operations.setOutput(randomUUID() as never, { percent: 1 });
-
-  await expect(refused).rejects.toThrow('not its id. Write setOutput(delivery, …)');
 });

@@ -195,7 +195,7 @@ describe('throws DeliveryNotFoundError', () => {
   });
 
   it('with the nearest name for a handler that no process has', async () => {
-    const eventId = await (await fixture.startExports(echo, {}, noWorkers)).ask();
+    const eventId = await withoutWorkers(echo).ask();
     const { operations } = await fixture.start([], noWorkers);
     const wait = (id: string, name: string) => operations.waitFor(id, name, { timeout: 0 });
     await expect(wait(eventId, 'exprot')).rejects.toThrow('No known handler has this name (did you mean "export"?).');
@@ -204,7 +204,7 @@ describe('throws DeliveryNotFoundError', () => {
   });
 
   it('before the commit, and says so', async () => {
-    const app = await fixture.startExports(echo);
+    const app = withoutWorkers(echo);
     const early = app.recorder.transaction(async () => app.endOf(await app.ask()));
     await expect(early).rejects.toThrow(/for handler "export".*after the commit/);
   });

@@ -27,23 +27,40 @@ class Emails {
 /** A zone without summer time that is two hours behind UTC. */
 const twoHoursBehind = 'America/Noronha';
 
-it.each<[string, Record<string, string>, string]>([
-  ['nothing', {}, tick(0, 2)],
-  ['the expression', { REPORT_CRON: ` ${daily(1).replaceAll(' ', '  ')}\r\n` }, tick(0, 3)],
-  ['the expression in quotes', { REPORT_CRON: `"${daily(1)}"` }, tick(0, 3)],
-  ['all in quotes', { REPORT_CRON: `'${daily(1)}'\r`, REPORT_ZONE: '"UTC"', REPORT_DISABLED: '"false"' }, tick(0, 1)],
-  ['the time zone', { REPORT_ZONE: 'utc\n' }, tick(0)],
-])("configuration that sets %s keeps the decorator's other values", async (_, variables, expected) => {
-  const config = new ConfigService<Record<string, string | undefined>>(variables);
-  const schedule = {
-    cron: config.get<string>('REPORT_CRON'),
-    timeZone: config.get<string>('REPORT_ZONE'),
-    disabled: config.get<string>('REPORT_DISABLED'),
-  };
-  const provider = report({}, undefined, scheduled(daily(), { timeZone: twoHoursBehind }));
-  const { tester } = await start([provider], { handlers: { byName: { report: { schedule } } } });
-  await tester.drain({ until: '1d' });
-  expect(runs).toEqual([expected]);
+describe('configuration', () => {
+  const cases: [string, Record<string, string>, string][] = [
+    ['nothing', {}, tick(0, 2)],
+    ['the expression', { REPORT_CRON: ` ${daily(1).replaceAll(' ', '  ')}\r\n` }, tick(0, 3)],
+    ['the expression in quotes', { REPORT_CRON: `"${daily(1)}"` }, tick(0, 3)],
+    ['all in quotes', { REPORT_CRON: `'${daily(1)}'\r`, REPORT_ZONE: '"UTC"', REPORT_DISABLED: '"false"' }, tick(0, 1)],
+    ['the time zone', { REPORT_ZONE: 'utc\n' }, tick(0)],
+  ];
+
+  function scheduleFrom(variables: Record<string, string>) {
+    const config = new ConfigService<Record<string, string | undefined>>(variables);
+    return {
+      cron: config.get<string>('REPORT_CRON'),
+      timeZone: config.get<string>('REPORT_ZONE'),
+      disabled: config.get<string>('REPORT_DISABLED'),
+    };
+  }
+
+  /** The ticks of one day, by case. Each case has its own handler. */
+  const ticksByCase = fixture.share(async () => {
+    const ticks: Record<string, string[]> = {};
+    const declared = scheduled(daily(), { timeZone: twoHoursBehind });
+    const providers = cases.map(([what], n) =>
+      handlerOf(declared, { name: `report-${n}` }, ({ at }) => (ticks[what] ??= []).push(at)),
+    );
+    const entries = cases.map(([, variables], n) => [`report-${n}`, { schedule: scheduleFrom(variables) }]);
+    const { tester } = await start(providers, { handlers: { byName: Object.fromEntries(entries) } });
+    await tester.drain({ until: '1d' });
+    return ticks;
+  });
+
+  it.each(cases)("that sets %s keeps the decorator's other values", (what, _, expected) => {
+    expect(ticksByCase()[what]).toEqual([expected]);
+  });
 });
 
 it.each([

@@ -9,18 +9,20 @@ import {
   DeliveryWorkers,
 } from 'nest-deliveries';
 import { hostDatabase, startApp, testPace } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { emailHandlerOf, useApplications } from '../../support/handlers/named-applications';
 import { handlerOf, orderPaid, orders } from '../../support/handlers/handlers';
 
 type ByName = NonNullable<DeliveriesOptions['handlers']>['byName'];
 
-const fixture = useApplications();
-const start = (providers: Type[], byName: ByName) => fixture.start('shop', providers, { handlers: { byName } });
 const settingsOf = async (operations: DeliveryOperations) =>
   Object.fromEntries((await operations.handlers()).map(({ name, settings }) => [name, settings]));
 
 describe('handlers.byName', () => {
+  const fixture = useApplications();
+  const start = (providers: Type[], byName: ByName) => fixture.start('shop', providers, { handlers: { byName } });
+
   it('overrides each option with texts from ConfigService, and nothing with a missing variable', async () => {
     const env = {
       EXPORTS: ' 3 ',
@@ -123,37 +125,6 @@ describe('handlers.byName', () => {
     expect(await fixture.rows(`status = 'failed' AND attempts = 2`)).toHaveLength(5);
   });
 
-  it.each<[unknown, string]>([
-    [{ vidoe: {} }, 'handlers.byName names "vidoe", which is no handler of this application (did you mean "video"?)'],
-    [
-      { video: { concurrency: '' } },
-      'handlers.byName.video.concurrency must be a whole number from 0 to 10000; got ""',
-    ],
-    [{ video: { concurrency: Number(undefined) } }, 'got NaN'],
-    [{ video: { concurrency: null } }, 'handlers.byName.video.concurrency must have a value; got null'],
-    [{ video: { concurrency: '21' } }, 'handlers.byName.video.concurrency must be at most 20, the number of attempts'],
-    [
-      { video: {}, '*': { perSecond: '1,5' } },
-      'handlers.byName.*.perSecond must be a number from 0.0001 to 10000; got "1,5"',
-    ],
-    [{ video: { retry: { first: '2h', max: '1h' } } }, 'handlers.byName.video.retry.first must be at most retry.max'],
-    [{ video: { retry: [] } }, 'handlers.byName.video.retry must be a list of 1 to 100 elements; got []'],
-    [
-      { '*': { maxAttempts: 4 } },
-      'at most 3, because there is no attempt after the last delay in the retry of Handler "video" in its @',
-    ],
-    [
-      { video: { retry: ['1s'] } },
-      'at most 2, because there is no attempt after the last delay in the retry of Handler "video" in handlers.byName',
-    ],
-    [{ video: { transactional: true } }, 'handlers.byName.video: there is no option "transactional"'],
-    [{ video: 0 }, 'handlers.byName.video: options must be an object; got 0'],
-    [['video'], 'handlers.byName must be an object'],
-  ])('stops the start for %j', async (byName, message) => {
-    const video = handlerOf(orderPaid, { name: 'video', retry: ['1s', '2s'], maxAttempts: 3 });
-    await expect(start([video], byName as ByName)).rejects.toThrow(message);
-  });
-
   it("stops the start for an email handler's name, and in an application without handlers", async () => {
     const { withEmail } = await fixture.mail();
     const options = { ...withEmail(), handlers: { byName: { receipt: { concurrency: 0 } } } };
@@ -188,7 +159,44 @@ describe('handlers.byName', () => {
   });
 });
 
+describe('a mistake in handlers.byName', () => {
+  const fixture = useApp({ database: 'shared' });
+
+  it.each<[unknown, string]>([
+    [{ vidoe: {} }, 'handlers.byName names "vidoe", which is no handler of this application (did you mean "video"?)'],
+    [
+      { video: { concurrency: '' } },
+      'handlers.byName.video.concurrency must be a whole number from 0 to 10000; got ""',
+    ],
+    [{ video: { concurrency: Number(undefined) } }, 'got NaN'],
+    [{ video: { concurrency: null } }, 'handlers.byName.video.concurrency must have a value; got null'],
+    [{ video: { concurrency: '21' } }, 'handlers.byName.video.concurrency must be at most 20, the number of attempts'],
+    [
+      { video: {}, '*': { perSecond: '1,5' } },
+      'handlers.byName.*.perSecond must be a number from 0.0001 to 10000; got "1,5"',
+    ],
+    [{ video: { retry: { first: '2h', max: '1h' } } }, 'handlers.byName.video.retry.first must be at most retry.max'],
+    [{ video: { retry: [] } }, 'handlers.byName.video.retry must be a list of 1 to 100 elements; got []'],
+    [
+      { '*': { maxAttempts: 4 } },
+      'at most 3, because there is no attempt after the last delay in the retry of Handler "video" in its @',
+    ],
+    [
+      { video: { retry: ['1s'] } },
+      'at most 2, because there is no attempt after the last delay in the retry of Handler "video" in handlers.byName',
+    ],
+    [{ video: { transactional: true } }, 'handlers.byName.video: there is no option "transactional"'],
+    [{ video: 0 }, 'handlers.byName.video: options must be an object; got 0'],
+    [['video'], 'handlers.byName must be an object'],
+  ])('stops the start for %j', async (byName, message) => {
+    const video = handlerOf(orderPaid, { name: 'video', retry: ['1s', '2s'], maxAttempts: 3 });
+    await expect(fixture.start([video], { handlers: { byName: byName as ByName } })).rejects.toThrow(message);
+  });
+});
+
 describe('setConcurrency', () => {
+  const fixture = useApplications();
+
   it('raises the limit without a poll, and lowers it without interrupting an attempt', async () => {
     const gates = [gate(), gate()];
     const runningAtStart: number[] = [];
@@ -240,7 +248,7 @@ describe('setConcurrency', () => {
 
   it('throws for a number out of range, and for a handler that does not run here', async () => {
     const handlers = ['video', 'export'].map((name) => handlerOf(orderPaid, { name }));
-    const { workers } = await start(handlers, { export: { concurrency: 0 } });
+    const { workers } = await fixture.start('shop', handlers, { handlers: { byName: { export: { concurrency: 0 } } } });
     for (const number of [0, 1.5, '', undefined]) {
       expect(() => workers.setConcurrency('video', number as never)).toThrow(
         'concurrency must be a whole number from 1',
