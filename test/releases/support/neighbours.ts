@@ -21,9 +21,28 @@ export async function migrateTo(client: Client, version?: number): Promise<void>
 
 export type Connection = Client & { readonly pid: number };
 
+async function createTemplate(version: number): Promise<TestDatabase> {
+  const template = await createTestDatabase({ empty: true });
+  const client = new Client(template.url);
+  await client.connect();
+  await migrateTo(client, version).finally(() => client.end());
+  return template;
+}
+
 /** Databases and connections that are closed after each test. */
 export function useNeighbours() {
   const { onCleanup } = useCleanup();
+  /** A file migrates to each version only once, because copying a database takes a fraction of that time. */
+  const templates = new Map<number, Promise<TestDatabase>>();
+  afterAll(async () => {
+    for (const template of templates.values()) await (await template).drop();
+  });
+
+  function templateAt(version: number): Promise<TestDatabase> {
+    const template = templates.get(version) ?? createTemplate(version);
+    templates.set(version, template);
+    return template;
+  }
 
   async function connect(url: string, name = 'shop'): Promise<Connection> {
     const client = new Client({ connectionString: url, application_name: name }).on('error', () => {});
@@ -34,9 +53,8 @@ export function useNeighbours() {
 
   /** @param version 0 for no tables */
   async function databaseAt(version: number): Promise<TestDatabase> {
-    const database = await createTestDatabase({ empty: true });
+    const database = await createTestDatabase(version > 0 ? { copyOf: await templateAt(version) } : { empty: true });
     onCleanup(() => database.drop());
-    if (version > 0) await migrateTo(await connect(database.url), version);
     return database;
   }
 
