@@ -1,5 +1,6 @@
 // A list loads payloads only if it returns them, or if a channel describes its deliveries by them.
 import { DeliveryChannel, type ChannelDescriber, DeliveryOperations, succeeded } from 'nest-deliveries';
+import { Loop } from '../../../libs/queue/src';
 import { addBallast, type Columns, ofHandler } from '../../support/database/ballast';
 import { countRoundTrips } from '../../support/database/round-trips';
 import { useApp } from '../../support/fixture';
@@ -26,6 +27,8 @@ const fixture = useApp({ database: 'shared' });
 const { database } = fixture;
 const proxy = fixture.share(async () => fixture.keep(await countRoundTrips(database.url)));
 const app = fixture.share(async () => {
+  // The proxy would also count the reports and polls that timers start.
+  jest.spyOn(Loop.prototype, 'wake').mockReturnValue(undefined);
   const providers = [handlerOf(orderPaid, { name: 'crm' }), ReportsChannel];
   return fixture.keep(await startDashboardApp(proxy().url, { providers, deliveries: { workers: 0 } }));
 });
