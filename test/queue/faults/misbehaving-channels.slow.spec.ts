@@ -19,26 +19,16 @@ import { useApp } from '../../support/fixture';
 import { captureLog } from '../../support/captured-log';
 import { enqueue, enqueueOne } from '../../support/channels/enqueue';
 import { gate, until } from '../../support/until';
+import { emptyQueue } from '../support/empty-queue';
 import { hostileErrors, hostileOutcomes } from './support/hostile-values';
 import { attemptsOf, rowsOf } from '../../support/database/rows';
 import { scriptedChannel, type ScriptedChannel } from '../../support/channels/scripted-channel';
 
-const fixture = useApp();
+const fixture = useApp({ database: 'shared' });
 const { database } = fixture;
 let app: DeliveriesApp;
 
-/** Sends one delivery per script and waits until all have ended. */
-async function sendEach(channel: ScriptedChannel, scripts: readonly string[]): Promise<string[]> {
-  app = await fixture.start([channel.type], { retry: { first: 10, max: 10 } });
-  captureLog();
-  const ids = await enqueue(
-    app,
-    channel,
-    scripts.map((script) => ({ script })),
-  );
-  await until('all have ended', async () => (await rowsOf(database, ids)).every(({ status }) => status !== 'pending'));
-  return ids;
-}
+beforeEach(() => emptyQueue(database));
 
 /** Checks that the channel still works: sends one more delivery successfully. */
 async function sendsOn(channel: ScriptedChannel): Promise<void> {
@@ -49,8 +39,42 @@ async function sendsOn(channel: ScriptedChannel): Promise<void> {
 const kindPattern = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,63}$/;
 
 describe('deliveries end with an error code if the channel', () => {
+  const channels = {
+    throwing: scriptedChannel({ name: 'throwing', maxAge: '1d', maxAttempts: 2 }),
+    late: scriptedChannel({ name: 'late', maxAge: '1d', maxAttempts: 1, sendTimeout: 50 }),
+    returning: scriptedChannel({ name: 'returning', maxAge: '1d', maxAttempts: 1 }),
+    hooked: scriptedChannel({ name: 'hooked', maxAge: '1d' }, ({ payload }) => {
+      throw hostileErrors[payload.script!]!();
+    }),
+    logging: scriptedChannel({ name: 'logging', maxAge: '1d', maxAttempts: 2 }, () => {
+      const broken = (): never => {
+        throw new Error('The disk is full');
+      };
+      Logger.overrideLogger({ log: broken, warn: broken, error: broken });
+      throw new Error('hostile');
+    }),
+    changing: scriptedChannel({ name: 'changing', maxAge: '1d', maxAttempts: 1 }),
+  };
+  const channelTypes = Object.values(channels).map(({ type }) => type);
+  const shared = fixture.share(() => fixture.start(channelTypes, { retry: { first: 10, max: 10 } }));
+
+  /** Sends one delivery per script and waits until all have ended. */
+  async function sendEach(channel: ScriptedChannel, scripts: readonly string[]): Promise<string[]> {
+    app = shared();
+    captureLog();
+    const ids = await enqueue(
+      app,
+      channel,
+      scripts.map((script) => ({ script })),
+    );
+    await until('all have ended', async () =>
+      (await rowsOf(database, ids)).every(({ status }) => status !== 'pending'),
+    );
+    return ids;
+  }
+
   test('throws', async () => {
-    const channel = scriptedChannel({ name: 'mail', maxAge: '1d', maxAttempts: 2 });
+    const channel = channels.throwing;
     const scripts = Object.keys(hostileErrors);
     for (const script of scripts) {
       channel.on(script, () => {
@@ -68,7 +92,7 @@ describe('deliveries end with an error code if the channel', () => {
   });
 
   test('throws after its timeout', async () => {
-    const channel = scriptedChannel({ name: 'mail', maxAge: '1d', maxAttempts: 1, sendTimeout: 50 });
+    const channel = channels.late;
     const scripts = Object.keys(hostileErrors);
     let thrown = 0;
     for (const script of scripts) {
@@ -91,7 +115,7 @@ describe('deliveries end with an error code if the channel', () => {
   });
 
   test('returns something other than an outcome', async () => {
-    const channel = scriptedChannel({ name: 'mail', maxAge: '1d', maxAttempts: 1 });
+    const channel = channels.returning;
     const scripts = Object.keys(hostileOutcomes);
     for (const script of scripts) channel.on(script, () => hostileOutcomes[script]!() as Outcome);
     const ids = await sendEach(channel, scripts);
@@ -102,9 +126,7 @@ describe('deliveries end with an error code if the channel', () => {
   });
 
   test('throws in onFailed', async () => {
-    const channel = scriptedChannel({ name: 'mail', maxAge: '1d' }, ({ payload }) => {
-      throw hostileErrors[payload.script!]!();
-    });
+    const channel = channels.hooked;
     const scripts = Object.keys(hostileErrors);
     for (const script of scripts) channel.on(script, () => failed(410));
     const ids = await sendEach(channel, scripts);
@@ -114,21 +136,16 @@ describe('deliveries end with an error code if the channel', () => {
   });
 
   test('uses a logger that throws', async () => {
-    const channel = scriptedChannel({ name: 'mail', maxAge: '1d', maxAttempts: 2 }, () => {
-      const broken = (): never => {
-        throw new Error('The disk is full');
-      };
-      Logger.overrideLogger({ log: broken, warn: broken, error: broken });
-      throw new Error('hostile');
-    });
+    const channel = channels.logging;
     channel.on('fails', () => failed(410));
+    fixture.onCleanup(() => captureLog());
     const ids = await sendEach(channel, ['fails', 'fails']);
     expect((await rowsOf(database, ids)).map(({ last_error }) => last_error)).toEqual(['410', '410']);
     await sendsOn(channel);
   });
 
   test('changes the delivery that it was passed', async () => {
-    const channel = scriptedChannel({ name: 'mail', maxAge: '1d', maxAttempts: 1 });
+    const channel = channels.changing;
     channel.on('vandal', (delivery) => {
       for (const key of Object.keys(delivery)) Reflect.set(delivery, key, null);
       return failed(410);
@@ -312,6 +329,8 @@ describe('the size limit of payloads', () => {
 });
 
 describe('an application with its own type parsers for pg', () => {
+  // The test reads the state of all channels, so it needs a database that the others haven't used.
+  const { start } = useApp();
   const {
     BOOL,
     INT2,
@@ -340,7 +359,7 @@ describe('an application with its own type parsers for pg', () => {
     const channel = scriptedChannel({ name: 'mail', maxAge: '1d' }, () => undefined);
     channel.on('retries', (_, { number }) => (number === 1 ? retry(503) : succeeded()));
     channel.on('fails', () => failed(410));
-    app = await fixture.start([channel.type], { metrics: {} });
+    app = await start([channel.type], { metrics: {} });
     const { dataSource, recorder, operations, module } = app;
     const deadline = new Date(Date.now() + 3_600_000);
     const record = (more: object): Promise<{ id: string; state: string }> =>

@@ -5,37 +5,37 @@ import { enqueue, enqueueOne } from '../../support/channels/enqueue';
 import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { rowOf, rowsOf } from '../../support/database/rows';
-import { scriptedChannel, type ScriptedChannel } from '../../support/channels/scripted-channel';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-
-let app: DeliveriesApp;
-let channel: ScriptedChannel;
-let others: Client[] = [];
+import { scriptedChannel } from '../../support/channels/scripted-channel';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { emptyQueue } from '../support/empty-queue';
 
 const actor = 'ops';
 
-const fixture = useApp({
-  async tearDown() {
-    await Promise.all(others.map((other) => other.end()));
-    others = [];
-  },
-});
+const fixture = useApp({ database: 'shared' });
 const { database } = fixture;
 
-beforeEach(() => {
-  channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
-  channel.on('fails', () => failed(410));
+const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
+const kept = scriptedChannel({ name: 'kept', maxAge: '1d', retention: { failed: 'manual' } });
+const withoutWorkers = fixture.share(() => fixture.start([channel.type, kept.type], { run: [] }));
+
+/** The application without workers, unless the test calls `startWorkers`. */
+let app: DeliveriesApp;
+
+beforeEach(async () => {
+  await emptyQueue(database);
+  channel.calls.length = 0;
+  app = withoutWorkers();
 });
 
-async function start(options: Parameters<typeof startDeliveriesApp>[2] = {}): Promise<void> {
-  app = await fixture.start([channel.type], { cleanUpInterval: false, ...options });
+async function startWorkers(): Promise<void> {
+  app = await fixture.start([channel.type], { pollInterval: 20 });
 }
 
 /** Another session with an open transaction. */
 async function session(...statements: string[]): Promise<Client> {
   const other = new Client({ connectionString: database.url });
-  others.push(other);
   await other.connect();
+  fixture.onCleanup(() => other.end());
   await other.query('BEGIN');
   for (const statement of statements) {
     await other.query(statement);
@@ -52,6 +52,7 @@ async function holdUpAbandonment(): Promise<() => Promise<unknown>> {
   await database.query(`
     CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_xact_lock(42); RETURN OLD; END $$;
     CREATE TRIGGER hold BEFORE DELETE ON deliveries.deliveries FOR EACH ROW WHEN (OLD.status = 'failed') EXECUTE FUNCTION hold()`);
+  fixture.onCleanup(() => database.query('SELECT pg_advisory_unlock_all(); DROP FUNCTION hold CASCADE'));
   await database.query('SELECT pg_advisory_lock(42)');
   return () => database.query('SELECT pg_advisory_unlock(42)');
 }
@@ -67,9 +68,10 @@ const untilWaiting = (what: string, count: number, event: 'advisory' | 'transact
   });
 
 /** Keys whose heads failed 31 days ago, each with `waiting` deliveries behind it. */
-async function stuckKeys(count: number, waiting: number): Promise<void> {
+async function stuckKeys(count: number, waiting: number, channelName = 'mail'): Promise<void> {
   await insertRows(database, {
     count,
+    channel: channelName,
     status: 'failed',
     settledAgo: "interval '31 days' + n * interval '1 ms'",
     key: "'key ' || n",
@@ -79,6 +81,7 @@ async function stuckKeys(count: number, waiting: number): Promise<void> {
   if (waiting === 0) return;
   await insertRows(database, {
     count: count * waiting,
+    channel: channelName,
     status: 'pending',
     settledAgo: null,
     key: `'key ' || (n - 1) / ${waiting} + 1`,
@@ -103,7 +106,6 @@ const abandonedEvents = (): Promise<Record<string, unknown>[]> =>
   );
 
 it('abandons a key 30 days after its head failed: deletes the failure, cancels the deliveries behind it, and records both', async () => {
-  await start({ run: [] });
   const { head, behind } = await stuckKey('k');
   const unordered = await enqueueOne(app, channel, {});
   await database.query(
@@ -140,16 +142,13 @@ it('abandons a key 30 days after its head failed: deletes the failure, cancels t
 });
 
 it('keeps failed keys of a channel with manual retention', async () => {
-  channel = scriptedChannel({ name: 'mail', maxAge: '1d', retention: { failed: 'manual' } });
-  await start({ run: [] });
-  await stuckKeys(3, 2);
+  await stuckKeys(3, 2, 'kept');
   await database.query("UPDATE deliveries.deliveries SET settled_at = settled_at - interval '9 years'");
   expect(await app.cleaner.runOnce()).toMatchObject({ abandoned: { keys: 0, cancelled: 0 }, complete: true });
   expect(await countOf(database, 'deliveries')).toBe(9);
 });
 
 it('abandons up to 1,000 keys per transaction', async () => {
-  await start({ run: [] });
   await stuckKeys(2_300, 2);
   expect(await app.cleaner.runOnce()).toMatchObject({ abandoned: { keys: 2_300, cancelled: 4_600 }, complete: true });
   const transactions = await database.query(
@@ -161,7 +160,6 @@ it('abandons up to 1,000 keys per transaction', async () => {
 });
 
 it('changes about 10,000 rows per transaction, without splitting a key', async () => {
-  await start({ run: [] });
   await stuckKeys(5, 4_500);
   expect(await app.cleaner.runOnce()).toMatchObject({ abandoned: { keys: 5, cancelled: 22_500 }, complete: true });
   const transactions = await database.query(
@@ -171,7 +169,6 @@ it('changes about 10,000 rows per transaction, without splitting a key', async (
 });
 
 it.each(['retry', 'cancel'] as const)('makes a concurrent %s wait, which then finds no delivery', async (operation) => {
-  await start({ run: [] });
   const { head, behind } = await stuckKey('k');
   const goOn = await holdUpAbandonment();
   const cleaning = app.cleaner.runOnce();
@@ -187,7 +184,6 @@ it.each(['retry', 'cancel'] as const)('makes a concurrent %s wait, which then fi
 });
 
 it('skips a failure that an operator has locked, and one that was retried', async () => {
-  await start({ run: [] });
   const first = await stuckKey('k');
   const second = await stuckKey('l');
   const operator = await session(`SELECT FROM deliveries.deliveries WHERE id = '${first.head}' FOR UPDATE`);
@@ -200,7 +196,6 @@ it('skips a failure that an operator has locked, and one that was retried', asyn
 });
 
 it('skips a key that an open transaction records with, and abandons it later', async () => {
-  await start({ run: [] });
   const open = await stuckKey('open');
   const free = await stuckKey('free');
   await app.dataSource.transaction(async (tx) => {
@@ -215,7 +210,6 @@ it('skips a key that an open transaction records with, and abandons it later', a
 });
 
 it('skips the whole key if one of its deliveries is locked', async () => {
-  await start({ run: [] });
   const { head, behind } = await stuckKey('k');
   const third = await enqueueOne(app, channel, { n: 3 }, { orderingKey: 'k' });
   const operator = await session(`SELECT FROM deliveries.deliveries WHERE id = '${third}' FOR UPDATE`);
@@ -227,7 +221,8 @@ it('skips the whole key if one of its deliveries is locked', async () => {
 });
 
 it('does not block other keys meanwhile, and sends nothing out of order', async () => {
-  await start({ pollInterval: 20 });
+  channel.on('fails', () => failed(410));
+  await startWorkers();
   // The head really fails; only its age is changed with SQL.
   const [head, second] = await enqueue(app, channel, [{ script: 'fails', n: 1 }, { n: 2 }], { orderingKey: 'k' });
   await until('the head has failed', async () => (await rowOf(database, head!)).status === 'failed');
@@ -269,8 +264,8 @@ it('does not block other keys meanwhile, and sends nothing out of order', async 
 it('does not deadlock with recorders, bulk retries, cancels, settles and a second clean-up', async () => {
   const keys = Array.from({ length: 12 }, (_, n) => `k${n}`);
   channel.on('fails now and then', (_, { number }) => (number % 3 === 0 ? succeeded() : failed(410)));
-  await start({ pollInterval: 20 });
-  const second = await startDeliveriesApp(database.url, [channel.type], { cleanUpInterval: false, pollInterval: 20 });
+  await startWorkers();
+  const second = await fixture.start([channel.type], { pollInterval: 20 });
   const over = gate();
   const state = { running: true };
   void over.passed.then(() => (state.running = false));

@@ -51,6 +51,16 @@ async function original(): Promise<TestDatabase> {
   return database;
 }
 
+/** An {@link original} that tests only copy. */
+let toCopy: TestDatabase;
+
+beforeAll(async () => {
+  mail = scriptedChannel({ name: 'mail', maxAge: '1d' });
+  toCopy = await original();
+  databases = [];
+});
+afterAll(() => toCopy.drop());
+
 const pausesOf = async (app: DeliveriesApp): Promise<unknown[]> =>
   (await app.operations.pauses()).map(({ channel, reason }) => [channel, reason]);
 const copied = [['*', 'copied_database']];
@@ -58,7 +68,7 @@ const untilSent = (database: TestDatabase): Promise<unknown> =>
   until('it is sent', async () => (await countByStatus(database))['succeeded'] === 1);
 
 test('a copy of a database sends nothing until it is resumed, and logs that', async () => {
-  const copy = await make({ copyOf: await original() });
+  const copy = await make({ copyOf: toCopy });
   const [app, other] = await Promise.all([start(copy), start(copy)]);
   const lines = captureLog();
   expect(await pausesOf(app)).toEqual(copied);
@@ -148,7 +158,7 @@ test('a copy on another server is recognized, even if the connection is lost dur
 });
 
 test('sendDue() also waits in a copy', async () => {
-  const copy = await make({ copyOf: await original() });
+  const copy = await make({ copyOf: toCopy });
   const app = await start(copy, { workers: 0 });
   expect(await app.module.get(DeliveryWorkers).sendDue()).toBeUndefined();
   expect(await pausesOf(app)).toEqual(copied);
@@ -166,11 +176,11 @@ test('the option paused pauses at each startup', async () => {
 });
 
 test('tests can send from a copy of their template', async () => {
-  const copy = await make({ copyOf: await original() });
+  const copy = await make({ copyOf: toCopy });
   const app = await start(copy, { imports: [DeliveriesTestingModule] });
   expect(await app.module.get(DeliveriesTester).drain()).toHaveLength(1);
   await closeAll();
-  const other = await make({ copyOf: await original() });
+  const other = await make({ copyOf: toCopy });
   await start(other, { imports: [DeliveriesTestingModule.withWorkers()] });
   await untilSent(other);
 });

@@ -10,8 +10,12 @@ import { until } from '../../../support/until';
 import { type PipelineFault, startFaultyPooler } from './faulty-pooler';
 import { kindOf, skipTime, watchRoundTrips } from './round-trips';
 
-const fixture = useApp({ tearDown: () => void jest.restoreAllMocks() });
+const fixture = useApp({ database: 'shared' });
 const { database } = fixture;
+
+beforeAll(() => database.query('CREATE TABLE notes (text text)'));
+beforeEach(() => database.query('DELETE FROM notes; DELETE FROM deliveries.deliveries'));
+afterEach(() => jest.restoreAllMocks());
 
 const plainTransaction = ['BEGIN', 'text', 'COMMIT'];
 const isWarning = (line: string): boolean => line.includes('plain transactions');
@@ -19,7 +23,6 @@ const isWarning = (line: string): boolean => line.includes('plain transactions')
 const forMarked = (fault: PipelineFault) => (pipeline: string) => (pipeline.includes('marked') ? fault : undefined);
 
 async function behindPooler({ fault, timeout = 10_000 }: { fault?: PipelineFault; timeout?: number } = {}) {
-  await database.query('CREATE TABLE notes (text text)');
   const pooler = fixture.keep(await startFaultyPooler(database.url, fault));
   const log = captureLog();
   const workers = fixture.keep(new WorkerDatabase({ connectionString: pooler.url, max: 1, query_timeout: timeout }));

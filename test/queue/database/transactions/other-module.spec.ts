@@ -5,7 +5,7 @@ import { gate } from '../../../support/until';
 
 const fixture = useHandlers();
 
-async function start(): Promise<{ shop: DeliveryRecorder; billing: DeliveryRecorder }> {
+const recorders = fixture.share(async (): Promise<{ shop: DeliveryRecorder; billing: DeliveryRecorder }> => {
   const { module } = await fixture.start([handlerOf(orderPaid, { name: 'invoice' })], {
     imports: [
       DeliveriesModule.forRoot({ ...testPace, name: 'billing', schema: 'billing', connection: fixture.database.url }),
@@ -15,7 +15,7 @@ async function start(): Promise<{ shop: DeliveryRecorder; billing: DeliveryRecor
     shop: module.get(deliveriesToken(DeliveryRecorder)),
     billing: module.get(deliveriesToken(DeliveryRecorder, 'billing')),
   };
-}
+});
 
 const event = orderPaid({ orderId: '1' });
 
@@ -23,7 +23,7 @@ test.each([
   ['emit', (shop: DeliveryRecorder) => shop.emit(event)],
   ['transaction', (shop: DeliveryRecorder) => shop.transaction((tx) => shop.record(tx, event))],
 ])("%s is refused if another module's transaction awaits it", async (_call, record) => {
-  const { shop, billing } = await start();
+  const { shop, billing } = recorders();
 
   const request = billing.transaction(() => record(shop));
 
@@ -32,7 +32,7 @@ test.each([
 });
 
 test('a call passes in recorder.outside, in a transaction of the same module, without await, and after the commit', async () => {
-  const { shop, billing } = await start();
+  const { shop, billing } = recorders();
   await billing.transaction(() => shop.outside(() => shop.emit(event)));
   await shop.transaction(() => billing.outside(() => billing.transaction(async () => undefined)));
   await shop.transaction(() => shop.emit(event));

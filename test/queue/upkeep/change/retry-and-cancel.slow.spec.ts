@@ -16,25 +16,29 @@ import { useApp } from '../../../support/fixture';
 import { gate, until } from '../../../support/until';
 import { attemptsOf, rowOf } from '../../../support/database/rows';
 import { scriptedChannel, type ScriptedChannel } from '../../../support/channels/scripted-channel';
-import { type DeliveriesApp, startDeliveriesApp } from '../../../support/deliveries-app';
+import type { DeliveriesApp } from '../../../support/deliveries-app';
+import { emptyQueue } from '../../support/empty-queue';
 
-const fixture = useApp();
+const fixture = useApp({ database: 'shared' });
 const { database } = fixture;
-let app: DeliveriesApp;
-
-/** No polls, so that only the test's actions wake the workers. */
-const noPolls = { pollInterval: '1h' } as const;
 const actor = 'ops@example.com';
 
-/** A channel with workers, or, with `run: []`, one whose deliveries stay unchanged. */
-async function startWith(
-  channel: ScriptedChannel | ScriptedChannel[],
-  options: Parameters<typeof startDeliveriesApp>[2] = noPolls,
-): Promise<void> {
-  app = await fixture.start(
-    [channel].flat().map(({ type }) => type),
-    options,
-  );
+const mail = scriptedChannel({ name: 'mail', maxAge: '1d' });
+const post = scriptedChannel({ name: 'post', maxAge: '1d' });
+const final = scriptedChannel({ name: 'final', maxAge: '1d', revivesCancelled: false });
+const withoutWorkers = fixture.share(() => fixture.start([mail.type, post.type, final.type], { run: [] }));
+
+/** The application without workers, whose deliveries stay unchanged, unless the test calls `startWith`. */
+let app: DeliveriesApp;
+
+beforeEach(async () => {
+  await emptyQueue(database);
+  app = withoutWorkers();
+});
+
+/** Starts an application with workers. They don't poll, so that only the test's actions wake them. */
+async function startWith(channel: ScriptedChannel): Promise<void> {
+  app = await fixture.start([channel.type], { pollInterval: '1h' });
 }
 
 /**
@@ -53,13 +57,9 @@ const audit = (id: string): Promise<Record<string, unknown>[]> =>
   ]);
 
 describe('retry', () => {
-  const mail = (): ScriptedChannel => scriptedChannel({ name: 'mail', maxAge: '1d' });
-
   it('makes a failed delivery due now, resets its age, backoff and crashes, and is recorded in the same transaction', async () => {
-    const channel = mail();
-    await startWith(channel, { run: [] });
     const deadline = new Date(Date.now() + 3_600_000);
-    const id = await enqueueOne(app, channel, {}, { deadline });
+    const id = await enqueueOne(app, mail, {}, { deadline });
     await make(
       id,
       `${hasFailed.replace('attempts = 1', 'attempts = 5')}, crashes = 4, waiting_since = waiting_since - interval '3 days', due_at = due_at - interval '2 days'`,
@@ -93,7 +93,7 @@ describe('retry', () => {
   });
 
   it('sends the delivery again under the same id, and wakes the workers of this process', async () => {
-    const channel = mail();
+    const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
     channel.on('fails once', (_, { number }) => (number === 1 ? failed(410) : succeeded()));
     await startWith(channel);
     const id = await enqueueOne(app, channel, { script: 'fails once' });
@@ -113,7 +113,7 @@ describe('retry', () => {
   });
 
   it('sends a delivery again that its channel had cancelled, without having blocked the next one of its key', async () => {
-    const channel = mail();
+    const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
     channel.on('cancels once', (_, { number }) => (number === 1 ? cancelled('no_server') : succeeded()));
     await startWith(channel);
     const [inOrder, next] = await enqueue(app, channel, [{ script: 'cancels once' }, {}], { orderingKey: 'a' });
@@ -128,12 +128,9 @@ describe('retry', () => {
   });
 
   it('revives a cancelled delivery if it has no ordering key and its channel allows it', async () => {
-    const revives = mail();
-    const final = scriptedChannel({ name: 'final', maxAge: '1d', revivesCancelled: false });
-    await startWith([revives, final], { run: [] });
     const ids = [
-      await enqueueOne(app, revives, {}),
-      await enqueueOne(app, revives, {}, { orderingKey: 'k' }),
+      await enqueueOne(app, mail, {}),
+      await enqueueOne(app, mail, {}, { orderingKey: 'k' }),
       await enqueueOne(app, final, {}),
     ];
     for (const id of ids) {
@@ -153,9 +150,7 @@ describe('retry', () => {
   });
 
   it('refuses a delivery whose deadline has passed, with that reason', async () => {
-    const channel = mail();
-    await startWith(channel, { run: [] });
-    const id = await enqueueOne(app, channel, {}, { deadline: new Date(Date.now() + 60_000) });
+    const id = await enqueueOne(app, mail, {}, { deadline: new Date(Date.now() + 60_000) });
     await make(id, `${hasFailed}, deadline = clock_timestamp() - interval '1 second'`);
     await expect(app.operations.retry(id, { actor })).rejects.toThrow(/is failed: no retry. Its deadline has passed/);
     expect(await rowOf(database, id)).toMatchObject({ status: 'failed' });
@@ -163,7 +158,7 @@ describe('retry', () => {
   });
 
   it('sends a failed head before the deliveries behind it, and can restart their age', async () => {
-    const channel = mail();
+    const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
     channel.on('fails once', (_, { number }) => (number === 1 ? failed(410) : succeeded()));
     await startWith(channel);
     const head = await enqueueOne(app, channel, { script: 'fails once', n: 0 }, { orderingKey: 'k' });
@@ -189,9 +184,7 @@ describe('retry', () => {
   });
 
   it('does not restart the age of the deliveries behind it by default', async () => {
-    const channel = mail();
-    await startWith(channel, { run: [] });
-    const [head, behind] = await enqueue(app, channel, [{}, {}], { orderingKey: 'k' });
+    const [head, behind] = await enqueue(app, mail, [{}, {}], { orderingKey: 'k' });
     await make(head!, hasFailed);
     expect(await app.operations.retry(head!, { actor })).toMatchObject({ restartedBehind: 0 });
     const rows = await database.query('SELECT id FROM deliveries.deliveries WHERE retried_at IS NULL');
@@ -199,9 +192,7 @@ describe('retry', () => {
   });
 
   it('requires an actor', async () => {
-    const channel = mail();
-    await startWith(channel, { run: [] });
-    const id = await enqueueOne(app, channel, {});
+    const id = await enqueueOne(app, mail, {});
     await make(id, hasFailed);
     for (const invalid of ['', 'x'.repeat(201), 'a\0b', '\ud800', undefined as unknown as string]) {
       await expect(app.operations.retry(id, { actor: invalid })).rejects.toThrow(InvalidRequestError);
@@ -220,7 +211,7 @@ describe('retry', () => {
       () => app.operations.pause(nothing, { actor: 'ada' }),
       () => app.operations.resume({ channel: 'mail' }, nothing),
       () => app.operations.list(null as never),
-      () => app.dataSource.transaction((tx) => app.operations.purge(tx, channel.type, nothing)),
+      () => app.dataSource.transaction((tx) => app.operations.purge(tx, mail.type, nothing)),
     ];
     for (const call of calls) await expect((async () => call())()).rejects.toThrow(InvalidRequestError);
     expect(await rowOf(database, id)).toMatchObject({ status: 'failed' });
@@ -229,9 +220,7 @@ describe('retry', () => {
 
 describe('cancel', () => {
   it('ends a pending or failed delivery, and records an event in the same transaction', async () => {
-    const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
-    await startWith(channel, { run: [] });
-    const [pending, broken] = await enqueue(app, channel, [{}, {}]);
+    const [pending, broken] = await enqueue(app, mail, [{}, {}]);
     await make(broken!, hasFailed);
     expect(await app.operations.cancel(pending!, { actor })).toEqual({ was: 'pending', wasInFlight: false });
     expect(await app.operations.cancel(broken!, { actor })).toEqual({ was: 'failed', wasInFlight: false });
@@ -365,9 +354,7 @@ describe('cancel', () => {
   });
 
   it('records an attempt with an expired lease as crashed, and keeps no lease', async () => {
-    const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
-    await startWith(channel, { run: [] });
-    const [head, next] = await enqueue(app, channel, [{}, {}], { orderingKey: 'k' });
+    const [head, next] = await enqueue(app, mail, [{}, {}], { orderingKey: 'k' });
     await make(
       head!,
       "claim_token = gen_random_uuid(), attempts = 1, lease_expires_at = clock_timestamp() - interval '1 s', due_at = clock_timestamp()",
@@ -435,7 +422,6 @@ describe('show', () => {
   });
 
   it('rejects an unknown id', async () => {
-    await startWith(scriptedChannel({ name: 'mail', maxAge: '1d' }), { run: [] });
     const unknown = randomUUID();
     for (const id of [unknown, 'not a uuid', "'; DROP TABLE x; --"]) {
       for (const work of [
@@ -453,9 +439,6 @@ describe('show', () => {
 
 describe('list', () => {
   it('filters by every condition, newest first, and pages without gaps or duplicates', async () => {
-    const mail = scriptedChannel({ name: 'mail', maxAge: '1d' });
-    const post = scriptedChannel({ name: 'post', maxAge: '1d' });
-    await startWith([mail, post], { run: [] });
     const letters = await enqueue(app, mail, [{}, {}, {}], { orderingKey: 'k', destination: 'left' });
     const parcels = await enqueue(app, post, [{}, {}], { destination: 'right' });
     await make(letters[0]!, hasFailed);
@@ -517,7 +500,6 @@ describe('list', () => {
       ['destination', { destination: 'a\0b' }],
       ['sort', { sort: 'age' }],
     ];
-    await startWith(scriptedChannel({ name: 'mail', maxAge: '1d' }), { run: [] });
     for (const [path, filter] of filters) {
       await expect(app.operations.list(filter as DeliveryFilter)).rejects.toMatchObject({
         code: 'DELIVERIES_INVALID_REQUEST',
@@ -532,9 +514,6 @@ describe('purge', () => {
     (await database.query<{ n: number }>('SELECT count(*)::integer AS n FROM deliveries.deliveries'))[0]!.n;
 
   it('deletes a person’s deliveries of one channel in the caller’s transaction', async () => {
-    const mail = scriptedChannel({ name: 'mail', maxAge: '1d' });
-    const post = scriptedChannel({ name: 'post', maxAge: '1d' });
-    await startWith([mail, post], { run: [] });
     const recipient = { accountId: 7, locale: 'de' };
     const [first, second] = await enqueue(app, mail, [{}, {}], { recipient });
     await make(second!, hasFailed);
@@ -566,8 +545,6 @@ describe('purge', () => {
   });
 
   it('is refused for ordered deliveries, outside a transaction, and without a specific recipient', async () => {
-    const mail = scriptedChannel({ name: 'mail', maxAge: '1d' });
-    await startWith(mail, { run: [] });
     await enqueue(app, mail, [{}], { recipient: { accountId: 7 } });
     await enqueue(app, mail, [{}], { recipient: { accountId: 7 }, orderingKey: 'k' });
     const purge = (recipient: unknown): Promise<number> =>
@@ -601,36 +578,35 @@ describe('purge', () => {
 
   it('blocks neither settling, claims nor clean-up while its transaction is open, and drops attempts in flight', async () => {
     // With one worker, no other claim can be in progress that could take the deliveries to purge.
-    const mail = scriptedChannel({ name: 'mail', maxAge: '1d', workers: 1, sendTimeout: '20s', lease: '60s' });
+    const channel = scriptedChannel({ name: 'mail', maxAge: '1d', workers: 1, sendTimeout: '20s', lease: '60s' });
     const send = gate();
-    mail.on('gated', async () => {
+    channel.on('gated', async () => {
       await send.passed;
       return succeeded();
     });
-    await startWith(mail);
+    await startWith(channel);
     const recipient = { accountId: 7 };
-    const inFlight = await enqueueOne(app, mail, { script: 'gated' }, { recipient });
+    const inFlight = await enqueueOne(app, channel, { script: 'gated' }, { recipient });
     app.workers.wake();
-    await until('it is in flight', () => mail.inFlight().length === 1);
-    const [old, waiting] = await enqueue(app, mail, [{}, {}], { recipient });
+    await until('it is in flight', () => channel.inFlight().length === 1);
+    const [old, waiting] = await enqueue(app, channel, [{}, {}], { recipient });
     await make(old!, "status = 'succeeded', settled_at = clock_timestamp() - interval '8 days'");
 
     await app.dataSource.transaction(async (tx) => {
-      expect(await app.operations.purge(tx, mail.type, { recipient })).toBe(3);
-      const other = await app.recorder.outside(() => enqueueOne(app, mail, {}));
+      expect(await app.operations.purge(tx, channel.type, { recipient })).toBe(3);
+      const other = await app.recorder.outside(() => enqueueOne(app, channel, {}));
       send.open();
       app.workers.wake();
       await until('another delivery has arrived', async () => (await rowOf(database, other)).status === 'succeeded');
       expect(await app.cleaner.runOnce()).toMatchObject({ deleted: { succeeded: 0 }, complete: true });
     });
     await until('the outcome is dropped', () => app.tally.of('mail').lease_lost === 1);
-    expect(mail.calls.some(({ id }) => id === waiting)).toBe(false);
+    expect(channel.calls.some(({ id }) => id === waiting)).toBe(false);
     await expect(app.operations.show(inFlight)).rejects.toThrow(DeliveryNotFoundError);
   });
 });
 
-it('includes the state in its errors', async () => {
+it('includes the state in its errors', () => {
   const error = new DeliveryStateError('x', 'retry', 'pending', true, 'Wait.');
   expect(error.message).toBe('Delivery x is pending and being sent: no retry. Wait.');
-  await startWith(scriptedChannel({ name: 'mail', maxAge: '1d' }), { run: [] });
 });

@@ -12,28 +12,28 @@ import { enqueue, enqueueOne } from '../../../support/channels/enqueue';
 import { useApp } from '../../../support/fixture';
 import { gate, until } from '../../../support/until';
 import { scriptedChannel, type ScriptedChannel } from '../../../support/channels/scripted-channel';
-import { compileDeliveriesApp, type DeliveriesApp, startDeliveriesApp } from '../../../support/deliveries-app';
+import { compileDeliveriesApp, type DeliveriesApp } from '../../../support/deliveries-app';
 import { countOf, days, insertRows } from '../../../support/database/ended-rows';
 import { withWait } from '../../../support/waits';
+import { emptyQueue } from '../../support/empty-queue';
 
-let app: DeliveriesApp | undefined;
-
-const { database } = useApp({
-  async tearDown() {
-    await app?.close();
-    app = undefined;
-  },
-});
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 
 const mail = (settings: Partial<Parameters<typeof scriptedChannel>[0]> = {}): ScriptedChannel =>
   scriptedChannel({ name: 'mail', maxAge: '1d', ...settings });
 
 /** A process without workers that cleans up only when the test calls it. */
-async function start(channels: ScriptedChannel[], options: DeliveriesOptions = {}): Promise<DeliveriesApp> {
+function start(channels: ScriptedChannel[], options: DeliveriesOptions = {}): Promise<DeliveriesApp> {
   const types = channels.map(({ type }) => type);
-  app = await startDeliveriesApp(database.url, types, { run: [], cleanUpInterval: false, ...options });
-  return app;
+  return fixture.start(types, { run: [], cleanUpInterval: false, ...options });
 }
+
+const channel = mail();
+const app = fixture.share(() => start([channel]));
+
+beforeEach(() => emptyQueue(database));
+afterEach(() => jest.restoreAllMocks());
 
 const nothing: CleanUpReport = {
   deleted: { succeeded: 0, failed: 0, cancelled: 0 },
@@ -45,7 +45,7 @@ const nothing: CleanUpReport = {
 };
 
 it('deletes succeeded deliveries after exactly 7 days, and failed or cancelled ones after 30', async () => {
-  const { cleaner } = await start([mail()]);
+  const { cleaner } = app();
   for (const [status, kept] of [
     ['succeeded', 7],
     ['failed', 30],
@@ -76,9 +76,9 @@ it('uses the retention of each channel, and skips manual and unknown channels', 
     retention: { cancelled: '2d' },
     channels: { overridden: { retention: { succeeded: '5h' } } },
   });
-  for (const channel of ['mail', 'kept', 'overridden', 'plain', 'unknown']) {
+  for (const name of ['mail', 'kept', 'overridden', 'plain', 'unknown']) {
     for (const status of ['succeeded', 'failed', 'cancelled']) {
-      await insertRows(database, { count: 1, channel, status, settledAgo: "interval '3 days'" });
+      await insertRows(database, { count: 1, channel: name, status, settledAgo: "interval '3 days'" });
     }
   }
   await insertRows(database, { count: 1, channel: 'overridden', settledAgo: "interval '2 hours'" });
@@ -115,7 +115,7 @@ it.each([
 });
 
 it('works in batches with a transaction each, and returns the number of deleted deliveries', async () => {
-  const { cleaner } = await start([mail()]);
+  const { cleaner } = app();
   await insertRows(database, { count: 2_500, settledAgo: days(8) });
   await insertRows(database, { count: 10 });
   expect(await cleaner.runOnce()).toEqual({ ...nothing, deleted: { succeeded: 2_500, failed: 0, cancelled: 0 } });
@@ -128,24 +128,24 @@ it('works in batches with a transaction each, and returns the number of deleted 
 });
 
 it('keeps a cancelled delivery while its attempt can still arrive, regardless of its retention', async () => {
-  const channel = mail({ retention: { cancelled: 0 } });
+  const brief = mail({ retention: { cancelled: 0 } });
   const held = gate();
-  channel.on('held', () => held.passed.then(succeeded));
-  const { cleaner, recorder, operations, workers } = await start([channel], { run: ['mail'] });
+  brief.on('held', () => held.passed.then(succeeded));
+  const { cleaner, recorder, operations, workers } = await start([brief], { run: ['mail'] });
   const inOrder = (script: string): Promise<RecordedDelivery> =>
     recorder.transaction((tx) =>
-      recorder.enqueue(tx, channel.type, { destination: 'a', payload: { script }, orderingKey: 'k' }),
+      recorder.enqueue(tx, brief.type, { destination: 'a', payload: { script }, orderingKey: 'k' }),
     );
   const { id } = await inOrder('held');
-  await until('it is being sent', () => channel.calls.length === 1);
+  await until('it is being sent', () => brief.calls.length === 1);
   await inOrder('next');
   await operations.cancel(id, { actor: 'ada' });
 
   expect(await cleaner.runOnce()).toEqual(nothing);
   workers.wake();
-  const other = await enqueueOne({ recorder }, channel, { script: 'other' });
-  await until('a later one is sent', () => channel.calls.some((call) => call.id === other));
-  expect(channel.calls.map(({ payload }) => payload.script)).toEqual(['held', 'other']);
+  const other = await enqueueOne({ recorder }, brief, { script: 'other' });
+  await until('a later one is sent', () => brief.calls.some((call) => call.id === other));
+  expect(brief.calls.map(({ payload }) => payload.script)).toEqual(['held', 'other']);
 
   held.open();
   await database.query("UPDATE deliveries.deliveries SET lease_expires_at = now() - interval '1 ms' WHERE id = $1", [
@@ -154,12 +154,13 @@ it('keeps a cancelled delivery while its attempt can still arrive, regardless of
   // Clean-up skips the row while the worker writes the late outcome.
   await until('it is deleted', async () => (await cleaner.runOnce()).deleted.cancelled === 1);
   workers.wake();
-  await until('the next one is sent', () => channel.calls.some(({ payload }) => payload.script === 'next'));
+  await until('the next one is sent', () => brief.calls.some(({ payload }) => payload.script === 'next'));
 });
 
 it('works if all tables are part of a publication', async () => {
-  const { cleaner } = await start([mail()]);
+  const { cleaner } = app();
   await database.query('CREATE PUBLICATION everything FOR ALL TABLES');
+  fixture.onCleanup(() => database.query('DROP PUBLICATION everything'));
   await insertRows(database, { count: 1, settledAgo: days(8) });
   expect(await cleaner.runOnce()).toMatchObject({ deleted: { succeeded: 1 } });
   await database.query("UPDATE deliveries.delivery_removals SET removed_at = removed_at - interval '31 days'");
@@ -175,8 +176,7 @@ it('works if all tables are part of a publication', async () => {
 });
 
 it('deletes an event 30 days after its last delivery was deleted, in any way, or if it caused none', async () => {
-  const channel = mail();
-  const { cleaner, recorder, dataSource } = await start([channel]);
+  const { cleaner, recorder, dataSource } = app();
   const record = (count: number): Promise<string[]> =>
     enqueue(
       { recorder },
@@ -232,11 +232,9 @@ it('deletes an event 30 days after its last delivery was deleted, in any way, or
 });
 
 it('deletes an event whose only delivery turned out to be a duplicate at the commit', async () => {
-  const channel = mail();
-  const { cleaner, recorder } = await start([channel]);
-  Object.assign(channel.type.prototype as object, {
-    deliveries: () => [{ destination: 'ada', payload: {}, dedupeKey: 'once' }],
-  });
+  const { cleaner, recorder } = app();
+  const drafts = [{ destination: 'ada', payload: {}, dedupeKey: 'once' }];
+  jest.spyOn(channel.type.prototype, 'deliveries').mockReturnValue(drafts);
   await recorder.transaction((tx) => recorder.record(tx, { type: 'first' }));
   await recorder.transaction((tx) => recorder.record(tx, { type: 'second' }));
   await database.query("UPDATE deliveries.delivery_removals SET removed_at = removed_at - interval '31 days'");
@@ -245,9 +243,8 @@ it('deletes an event whose only delivery turned out to be a duplicate at the com
 });
 
 it('keeps the audit trail for 400 days', async () => {
-  const channel = mail();
-  const { cleaner, operations } = await start([channel]);
-  const [id] = await enqueue(app!, channel, [{}]);
+  const { cleaner, operations } = app();
+  const [id] = await enqueue(app(), channel, [{}]);
   await operations.cancel(id!, { actor: 'ops' });
   await database.query("UPDATE deliveries.deliveries SET settled_at = settled_at - interval '31 days'");
   const audit =
@@ -290,10 +287,9 @@ describe('rows of ordering keys', () => {
     );
 
   it('are deleted when no delivery needs them, and a reused key never gets the same ordinal again', async () => {
-    const channel = mail();
-    const { cleaner } = await start([channel]);
+    const { cleaner } = app();
     for (const key of ['done', 'waiting', 'recent', 'ahead']) {
-      await enqueue(app!, channel, [{}, {}, {}], { orderingKey: key });
+      await enqueue(app(), channel, [{}, {}, {}], { orderingKey: key });
     }
     await succeed('done');
     await succeed('recent');
@@ -308,7 +304,7 @@ describe('rows of ordering keys', () => {
     expect(await cleaner.runOnce()).toEqual({ ...nothing, orderings: 1 });
     expect(await keys()).toEqual(['ahead', 'recent', 'waiting']);
 
-    const [again] = await enqueue(app!, channel, [{}], { orderingKey: 'done' });
+    const [again] = await enqueue(app(), channel, [{}], { orderingKey: 'done' });
     const rows = await database.query<{ id: string }>(
       "SELECT id FROM deliveries.deliveries WHERE ordering_key = 'done' ORDER BY ordinal DESC",
     );
@@ -317,9 +313,8 @@ describe('rows of ordering keys', () => {
   });
 
   it('are skipped while a transaction that records with the key is open', async () => {
-    const channel = mail();
-    const { cleaner, dataSource, recorder } = await start([channel]);
-    await enqueue(app!, channel, [{}], { orderingKey: 'k' });
+    const { cleaner, dataSource, recorder } = app();
+    await enqueue(app(), channel, [{}], { orderingKey: 'k' });
     await succeed('k');
     await ago('2 days', 'k');
     await dataSource.transaction(async (tx) => {
@@ -332,14 +327,14 @@ describe('rows of ordering keys', () => {
   });
 
   it('can be deleted while a recorder waits for them, which then starts a new sequence', async () => {
-    const channel = mail();
-    const { cleaner } = await start([channel]);
-    const [old] = await enqueue(app!, channel, [{}], { orderingKey: 'k' });
+    const { cleaner } = app();
+    const [old] = await enqueue(app(), channel, [{}], { orderingKey: 'k' });
     await succeed('k');
     await ago('2 days', 'k');
     await database.query(`
       CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_xact_lock(42); RETURN OLD; END $$;
       CREATE TRIGGER hold BEFORE DELETE ON deliveries.delivery_orderings FOR EACH ROW EXECUTE FUNCTION hold()`);
+    fixture.onCleanup(() => database.query('SELECT pg_advisory_unlock_all(); DROP FUNCTION hold CASCADE'));
     await database.query('SELECT pg_advisory_lock(42)');
     const waiters = async (event: string): Promise<number> =>
       (
@@ -350,7 +345,7 @@ describe('rows of ordering keys', () => {
       ).length;
     const cleaning = cleaner.runOnce();
     await until('clean-up waits, with the row locked', async () => (await waiters('advisory')) === 1);
-    const recording = enqueueOne(app!, channel, {}, { orderingKey: 'k' });
+    const recording = enqueueOne(app(), channel, {}, { orderingKey: 'k' });
     await until('the recorder waits for clean-up', async () => (await waiters('transactionid')) === 1);
     await database.query('SELECT pg_advisory_unlock(42)');
     expect(await cleaning).toEqual({ ...nothing, orderings: 1 });
@@ -363,12 +358,12 @@ describe('rows of ordering keys', () => {
 
 describe('as a scheduled provider', () => {
   it('runs at its interval, registered by name, also in a process without workers', async () => {
-    await start([mail()], { cleanUpInterval: '1s' });
+    const { module, close } = await start([mail()], { cleanUpInterval: '1s' });
     await insertRows(database, { count: 3, settledAgo: days(8) });
-    expect(app!.module.get(SchedulerRegistry).getIntervals()).toContain('deliveries:deliveries:clean-up');
+    expect(module.get(SchedulerRegistry).getIntervals()).toContain('deliveries:deliveries:clean-up');
     await until('they are gone', async () => (await countOf(database, 'deliveries')) === 0);
-    await app!.close();
-    expect(app!.module.get(SchedulerRegistry).getIntervals()).toEqual([]);
+    await close();
+    expect(module.get(SchedulerRegistry).getIntervals()).toEqual([]);
   });
 
   it('runs soon after startup, for processes that live shorter than the interval', async () => {
@@ -386,16 +381,16 @@ describe('as a scheduled provider', () => {
     expect(await countOf(database, 'deliveries')).toBe(0);
   });
 
-  it('is not scheduled if `cleanUpInterval` is false', async () => {
-    await start([mail()], { cleanUpInterval: false });
-    expect(app!.module.get(SchedulerRegistry).getIntervals()).not.toContain('deliveries:deliveries:clean-up');
+  it('is not scheduled if `cleanUpInterval` is false', () => {
+    expect(app().module.get(SchedulerRegistry).getIntervals()).not.toContain('deliveries:deliveries:clean-up');
   });
 
   it('runs in one process at a time, and reports if another one was running', async () => {
-    const { cleaner } = await start([mail()]);
+    const { cleaner } = app();
     await insertRows(database, { count: 3, settledAgo: days(8) });
     const other = new Client({ connectionString: database.url });
     await other.connect();
+    fixture.onCleanup(() => other.end());
     await other.query(
       "BEGIN; SELECT pg_advisory_xact_lock(hashtextextended('nest-deliveries clean-up of deliveries', 0))",
     );
@@ -405,11 +400,11 @@ describe('as a scheduled provider', () => {
   });
 
   it('stops between two batches, and reports what it has deleted', async () => {
-    const { cleaner } = await start([mail()]);
+    const { cleaner, close } = await start([mail()]);
     await insertRows(database, { count: 5_000, settledAgo: days(8) });
     const running = cleaner.runOnce();
     await until('the first batch is gone', async () => (await countOf(database, 'deliveries')) < 5_000);
-    await app!.close();
+    await close();
     const { deleted, complete } = await running;
     expect(complete).toBe(false);
     expect(deleted.succeeded % 1_000).toBe(0);
@@ -418,10 +413,11 @@ describe('as a scheduled provider', () => {
   });
 
   it('doesn’t delay shutdown with a blocked batch, which is rolled back', async () => {
-    const { cleaner } = await start([mail()], { shutdownGrace: 200 });
+    const { cleaner, close } = await start([mail()], { shutdownGrace: 200 });
     await insertRows(database, { count: 10, settledAgo: days(8) });
     const locker = new Client({ connectionString: database.url });
     await locker.connect();
+    fixture.onCleanup(() => locker.end());
     await locker.query('BEGIN; LOCK TABLE deliveries.delivery_removals IN SHARE MODE');
     const running = cleaner.runOnce().then(
       () => 'ended',
@@ -433,7 +429,7 @@ describe('as a scheduled provider', () => {
       );
       return rows.length > 0;
     });
-    expect((await withWait(() => app!.close())).waited).toBeLessThan(10_000);
+    expect((await withWait(close)).waited).toBeLessThan(10_000);
     expect(await running).toBe('cut off');
     await locker.end();
     expect(await countOf(database, 'deliveries')).toBe(10);

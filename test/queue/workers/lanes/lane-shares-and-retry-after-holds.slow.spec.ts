@@ -91,7 +91,7 @@ test('the share is configurable, and at least one slot', async () => {
   await until('all arrive', () => channel.calls.length === 18);
 
   const lone = hooks({ name: 'lone', workers: 1, concurrency: 1 });
-  const other = await start(lone, { schema: 'lone' });
+  const other = await start(lone);
   await enqueue(other, lone, times(2, 1), { lane: 'a' });
   await enqueue(other, lone, times(2, 2), { lane: 'b' });
   await until('all arrive through one slot', () => lone.calls.length === 4);
