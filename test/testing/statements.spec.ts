@@ -2,6 +2,7 @@
 import { deliveryEvent, DeliveryHandler, retry } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Client } from 'pg';
+import { Loop } from '../../libs/queue/src';
 import { scriptedChannel } from '../support/channels/scripted-channel';
 import { record, useApp } from '../support/fixture';
 
@@ -23,9 +24,11 @@ class Handlers {
 }
 
 const idleChannels = ['fax', 'parcels', 'letters'].map((name) => scriptedChannel({ name, maxAge: '1d' }).type);
-const app = fixture.share(() => fixture.start([Handlers, ...idleChannels], { imports: [DeliveriesTestingModule] }));
-
-afterEach(() => jest.restoreAllMocks());
+const app = fixture.share(() => {
+  // Timers start no reports and no polls for operations, whose number would depend on how long the drain takes.
+  jest.spyOn(Loop.prototype, 'wake').mockReturnValue(undefined);
+  return fixture.start([Handlers, ...idleChannels], { imports: [DeliveriesTestingModule] });
+});
 
 it.each([
   ['without ordering keys', signedUp],
@@ -33,9 +36,20 @@ it.each([
 ])('a simulated attempt %s takes at most 30 statements, beside idle channels', async (_, event) => {
   const tester = app().module.get(DeliveriesTester);
   await tester.reset();
-  await record(tester, event('a'), event('b'));
-  await tester.drain();
+  // The check for a copied database is otherwise repeated every second.
+  const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now());
+  fixture.onCleanup(() => now.mockRestore());
+  // A drain has some statements of its own, so the average would rise if random backoffs left it with fewer attempts.
+  const random = jest.spyOn(Math, 'random').mockReturnValue(0.5);
+  fixture.onCleanup(() => random.mockRestore());
+  for (const key of ['a', 'b']) {
+    // The deliveries are a minute apart, so that the clock moves for each attempt.
+    await tester.clock.advance('1m');
+    await record(tester, event(key));
+    await tester.drain();
+  }
   const query = jest.spyOn(Client.prototype, 'query');
+  fixture.onCleanup(() => query.mockRestore());
 
   const attempts = await tester.drain({ until: '1h' });
 
