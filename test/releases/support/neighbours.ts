@@ -25,7 +25,8 @@ async function createTemplate(version: number): Promise<TestDatabase> {
   const template = await createTestDatabase({ empty: true });
   const client = new Client(template.url);
   await client.connect();
-  await migrateTo(client, version).finally(() => client.end());
+  await migrateTo(client, version);
+  await client.end();
   return template;
 }
 

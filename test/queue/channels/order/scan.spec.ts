@@ -6,6 +6,7 @@ import { probeSchedule } from '../../../../libs/queue/src/workers/limits/probing
 import { useApp } from '../../../support/fixture';
 import { gate, until } from '../../../support/until';
 import { type DeliveriesApp, startDeliveriesApp } from '../../../support/deliveries-app';
+import { emptyQueue } from '../../support/empty-queue';
 import { insertKeys } from './support/crowd';
 import { commit, draft, everyKeyWasLookedAt, receiver, unordered } from './support/parcels';
 
@@ -14,12 +15,13 @@ const probing = probeSchedule({ maxAge: 86_400_000, sendTimeout: 10_000, retry: 
 let workerDatabase: WorkerDatabase | undefined;
 let app: DeliveriesApp | undefined;
 
-const { database } = useApp({
-  async tearDown() {
-    await app?.close();
-    await workerDatabase?.close();
-    app = workerDatabase = undefined;
-  },
+const { database } = useApp({ database: 'shared' });
+
+afterEach(async () => {
+  await app?.close();
+  await workerDatabase?.close();
+  app = workerDatabase = undefined;
+  await emptyQueue(database);
 });
 
 function claimer(): Claimer {

@@ -80,8 +80,10 @@ describe('a callback that commits', () => {
 });
 
 describe.each(['knex', 'typeorm'] as const)('purge, with %s', (name) => {
+  const shared = fixture.share(() => start(name));
+
   it('deletes what the same batch has recorded before, and nothing else', async () => {
-    const { recorder, batch, purge } = await start(name);
+    const { recorder, batch, purge } = shared();
     await batch(async (tx) => {
       await recorder.record(tx, [paid, second]);
       expect(await purge(tx, 'email.handlers')).toBe(0);
@@ -92,7 +94,7 @@ describe.each(['knex', 'typeorm'] as const)('purge, with %s', (name) => {
   });
 
   it('loses nothing if its savepoint is rolled back', async () => {
-    const { recorder, purge } = await start(name);
+    const { recorder, purge } = shared();
     await recorder.transaction(async () => {
       await recorder.emit([paid, second]);
       const undone = recorder.transaction(async (tx) => {

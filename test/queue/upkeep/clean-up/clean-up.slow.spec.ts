@@ -358,11 +358,12 @@ describe('rows of ordering keys', () => {
 
 describe('as a scheduled provider', () => {
   it('runs at its interval, registered by name, also in a process without workers', async () => {
-    const { module, close } = await start([mail()], { cleanUpInterval: '1s' });
+    const own = await start([mail()], { cleanUpInterval: '1s' });
+    const { module } = own;
     await insertRows(database, { count: 3, settledAgo: days(8) });
     expect(module.get(SchedulerRegistry).getIntervals()).toContain('deliveries:deliveries:clean-up');
     await until('they are gone', async () => (await countOf(database, 'deliveries')) === 0);
-    await close();
+    await own.close();
     expect(module.get(SchedulerRegistry).getIntervals()).toEqual([]);
   });
 
@@ -400,11 +401,12 @@ describe('as a scheduled provider', () => {
   });
 
   it('stops between two batches, and reports what it has deleted', async () => {
-    const { cleaner, close } = await start([mail()]);
+    const own = await start([mail()]);
+    const { cleaner } = own;
     await insertRows(database, { count: 5_000, settledAgo: days(8) });
     const running = cleaner.runOnce();
     await until('the first batch is gone', async () => (await countOf(database, 'deliveries')) < 5_000);
-    await close();
+    await own.close();
     const { deleted, complete } = await running;
     expect(complete).toBe(false);
     expect(deleted.succeeded % 1_000).toBe(0);
@@ -413,7 +415,8 @@ describe('as a scheduled provider', () => {
   });
 
   it('doesn’t delay shutdown with a blocked batch, which is rolled back', async () => {
-    const { cleaner, close } = await start([mail()], { shutdownGrace: 200 });
+    const own = await start([mail()], { shutdownGrace: 200 });
+    const { cleaner } = own;
     await insertRows(database, { count: 10, settledAgo: days(8) });
     const locker = new Client({ connectionString: database.url });
     await locker.connect();
@@ -429,7 +432,7 @@ describe('as a scheduled provider', () => {
       );
       return rows.length > 0;
     });
-    expect((await withWait(close)).waited).toBeLessThan(10_000);
+    expect((await withWait(() => own.close())).waited).toBeLessThan(10_000);
     expect(await running).toBe('cut off');
     await locker.end();
     expect(await countOf(database, 'deliveries')).toBe(10);
