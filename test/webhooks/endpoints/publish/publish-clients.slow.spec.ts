@@ -240,7 +240,8 @@ it('a role that could read the subscriptions of endpoints before the upgrade can
 });
 
 it('publishes and records in one round trip each, in a transaction of the module’s DataSource', async () => {
-  const quiet = { workers: 0, metrics: false, cleanUpInterval: false, runsOperations: false } as const;
+  // The module's own connections bypass the proxy, so that the count has nothing that a timer sends.
+  const quiet = { workers: 0, connection: database.url };
   const own = await startWebhooksApp(trips.url, { keyring, eventTypes: oneEventType }, quiet, [CrmChannel]);
   await webhooks.of('module').create({ url: receiver.url });
   try {
