@@ -43,7 +43,7 @@ describe('sending missed messages', () => {
     ).rejects.toMatchObject({ field: 'createdFrom' });
   });
 
-  it.each([1, 2, ...longOnly(3, 4, 5, 6, 7, 8)])(
+  it.each([1, ...longOnly(2, 3, 4, 5, 6, 7, 8)])(
     'lists, exports and sends the same messages: history %i',
     async (seed) => {
       const random = new Random(`missed ${seed}`);

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { useApp } from '../../support/fixture';
+import { longTest } from '../../support/long-run';
 import { until } from '../../support/until';
 import type { Account } from './support/crm';
 import { Incident } from './support/incident';
@@ -63,7 +64,7 @@ it('tells a whole outage and its catch-up', async () => {
   expectMinute(incident, to!, crm.withStatus(204)[4]!);
 });
 
-it('tells the outage of one tenant', async () => {
+longTest('tells the outage of one tenant', async () => {
   const incident = keep(
     await Incident.start(database, { tenant: ({ tenant }) => tenant, retry: { first: '1m', max: '16m' } }),
   );
@@ -102,7 +103,7 @@ it('tells the outage of one tenant', async () => {
   expect(chartOf(page, 'Delivery time').caption).toMatch(/95% within 30 min$/);
 });
 
-it('tells a burst behind perSecond', async () => {
+longTest('tells a burst behind perSecond', async () => {
   const incident = keep(await Incident.start(database, { perSecond: 1 / 59 }));
   const workOff = async (count: number): Promise<void> => {
     const target = incident.waiting().length - count;

@@ -1,9 +1,12 @@
 import { DeliveriesHealthIndicator, type Situation } from 'nest-deliveries';
 import { Doctor } from '../../../../libs/operations/src';
+import { longOnly, longTest } from '../../../support/long-run';
 import { startRelay } from '../../../support/servers/relay';
 import { until } from '../../../support/until';
 import { emailHandler, handler, type Order, withEmail } from './application';
 import { Turnstile, useSite } from './site';
+
+// The cases of the long run have rows in rules/planned-waits.spec.ts and rules/missing-workers.spec.ts.
 
 const site = useSite();
 const actor = 'ada';
@@ -51,27 +54,27 @@ it('lateAfter decides when each handler is late, also in a process without their
 });
 
 describe('a long attempt', () => {
-  it.each([
-    [1, {}],
-    [12, { latestOnly: ownKey }],
-  ])('is a note with its start and its timeout, if %d run', async (count, options) => {
-    await site.deploy([handler({ name: 'export', sendTimeout: '2h', concurrency: 12, ...options }, slow.enter)], {
-      handlers: { concurrency: 40 },
-    });
-    // A claim has the time of its worker, which the site's clock doesn't move.
-    const realNow = Date.now;
-    const clock = jest.spyOn(Date, 'now').mockImplementation(() => realNow() - 3_600_000);
-    await site.sell(count);
-    await until('all run', async () => (await site.app.operations.count({ state: 'running' })).count === count);
-    clock.mockRestore();
-    await site.skip(33);
-    await site.pass(12);
-    await site.expectLines(/^note: export has been running since .* sendTimeout ends at /);
-    const note = await first();
-    expect([note.since, note.until].map((time) => Math.round(minutesTo(time, note) / 5) * 5)).toEqual([-45, 75]);
-    await expectCalm();
-    slow.allow(Infinity);
-  });
+  it.each<[number, object]>([[12, { latestOnly: ownKey }], ...longOnly<[number, object]>([1, {}])])(
+    'is a note with its start and its timeout, if %d run',
+    async (count, options) => {
+      await site.deploy([handler({ name: 'export', sendTimeout: '2h', concurrency: 12, ...options }, slow.enter)], {
+        handlers: { concurrency: 40 },
+      });
+      // A claim has the time of its worker, which the site's clock doesn't move.
+      const realNow = Date.now;
+      const clock = jest.spyOn(Date, 'now').mockImplementation(() => realNow() - 3_600_000);
+      await site.sell(count);
+      await until('all run', async () => (await site.app.operations.count({ state: 'running' })).count === count);
+      clock.mockRestore();
+      await site.skip(33);
+      await site.pass(12);
+      await site.expectLines(/^note: export has been running since .* sendTimeout ends at /);
+      const note = await first();
+      expect([note.since, note.until].map((time) => Math.round(minutesTo(time, note) / 5) * 5)).toEqual([-45, 75]);
+      await expectCalm();
+      slow.allow(Infinity);
+    },
+  );
 
   it('makes the next delivery late only when that has waited for half an hour itself', async () => {
     await site.deploy([
@@ -111,7 +114,7 @@ describe('a rate limit', () => {
     await site.expectLines(/^critical: No worker has run the handler crm/);
   });
 
-  it('is not blamed for a handler that hangs', async () => {
+  longTest('is not blamed for a handler that hangs', async () => {
     await site.deploy([handler({ name: 'crm', perSecond: 5, concurrency: 1 }, slow.enter)]);
     await site.sell(20);
     await slow.turn(0);
@@ -157,14 +160,14 @@ describe('globalConcurrency', () => {
     slow.allow(Infinity);
   });
 
-  it('is not blamed while seats are free', async () => {
+  longTest('is not blamed while seats are free', async () => {
     await queueUp(40, { concurrency: 1 });
     await site.skip(32);
     await site.expectLines(/^warning: (?!.*at once)export is late.*add workers/);
     slow.allow(Infinity);
   });
 
-  it('does not excuse a worker that has stopped', async () => {
+  longTest('does not excuse a worker that has stopped', async () => {
     await queueUp(40);
     await site.deploy([], { run: [] });
     await site.skip(4);

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { retry } from 'nest-deliveries';
+import { longTest } from '../../../support/long-run';
 import { gate, until } from '../../../support/until';
 import { answers, hooli, Partners, record } from '../../support/partners';
 import { bug, handler, orderPaid } from './application';
@@ -84,7 +85,8 @@ it('names the handler that crashes its process, and not the one with the backlog
   await site.expectRecovery();
 });
 
-it('never blames the neighbour of a handler that crashes for every event', async () => {
+// CI has this rule in rules/crashes-and-loops.spec.ts, and real crashes in the test above.
+longTest('never blames the neighbour of a handler that crashes for every event', async () => {
   const crashing = { culprit: 'thumbnail', every: 1, neighbours: ['crm'] };
   await site.deploy([handler({ name: 'thumbnail' }), crm], { run: [] });
   await site.sell(100);
