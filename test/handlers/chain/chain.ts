@@ -22,7 +22,7 @@ import { startTestReceiver } from '../../support/receiver';
 import { oneEventType, startWebhooksApp } from '../../support/webhooks/webhooks-app';
 import { booked, handlerTimeout, lease, type Payment, type WorkerSetup } from './setup';
 
-// Payments go through the inbox, a transactional handler, an ordered webhook, a broker and an email, in three processes that are
+// Payments go through the inbox, a transactional handler, an ordered webhook, a broker and an email, in several processes that are
 // killed, frozen, cut off and replaced. A second application subscribes to the bookings and suffers the same faults, while earlier
 // bookings are replayed to it. Only the receivers and the application's tables say what happened.
 
@@ -34,6 +34,8 @@ const faults = ['kill', 'freeze', 'silence', 'replace'] as const;
 const lockSlack = 1_500;
 /** The pause between two payments of an account. CI has the same faults as the long run, but less traffic. */
 const paymentIntervalMs = process.env.TEST_LONG ? 500 : 2_000;
+/** The processes of the application that books payments. */
+const workerCount = process.env.TEST_LONG ? 3 : 2;
 
 /** A message at a receiver. A repeat has the same id. */
 type Arrival = Payment & { readonly id: string };
@@ -147,7 +149,7 @@ async function play(seed: number, rounds: number, { pooled, isAlone }: Circumsta
     worker.child.on('message', (message: any) => (fromMemory = Math.max(fromMemory, message.fromMemory)));
     return worker;
   };
-  const workers = await Promise.all([start(), start(), start()]);
+  const workers = await Promise.all(Array.from({ length: workerCount }, start));
   // It leaves the work on the replay to the processes that fail.
   const operator = await startDeliveriesApp(database.url, []);
   closing.push(() => operator.close());
@@ -180,7 +182,7 @@ async function play(seed: number, rounds: number, { pooled, isAlone }: Circumsta
         body: JSON.stringify({ account, n }),
         signal: AbortSignal.timeout(1_500),
       };
-      const response = await fetch(workers[turn % 3]!.base, request).catch(() => undefined);
+      const response = await fetch(workers[turn % workerCount]!.base, request).catch(() => undefined);
       await response?.body?.cancel();
       if (response?.ok) accepted[account] = n + 1;
       if (response?.ok && paying.signal.aborted) return;
@@ -233,7 +235,7 @@ async function play(seed: number, rounds: number, { pooled, isAlone }: Circumsta
         }
         continue;
       }
-      const place = (first + index) % 3;
+      const place = (first + index) % workerCount;
       const worker = workers[place]!;
       // In the middle of a transaction that has written.
       await once(worker.child, 'message');

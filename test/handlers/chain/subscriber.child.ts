@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Injectable } from '@nestjs/common';
 import { DeliveryHandler, type Handling } from 'nest-deliveries';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
-import { booked, handlerTimeout, lease, type Payment, type WorkerSetup } from './setup';
+import { booked, handlerTimeout, lease, type Payment, pollInterval, type WorkerSetup } from './setup';
 
 // A second application, whose handler the one that books payments doesn't have.
 
@@ -29,7 +29,7 @@ async function main() {
     sendTimeout: handlerTimeout,
     lease,
     retry: { first: 100, max: 300 },
-    pollInterval: 250,
+    pollInterval,
     connectTimeoutMS: lease,
     handlers: { subscribe: true },
   });

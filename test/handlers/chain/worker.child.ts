@@ -27,7 +27,7 @@ import { from, receipt, templates } from '../../support/channels/email-kinds';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { oneEventType } from '../../support/webhooks/webhooks-app';
 import { countStarts, skipWarmUp } from '../../support/handlers/leases';
-import { booked, handlerTimeout, lease, type Payment, type WorkerSetup } from './setup';
+import { booked, handlerTimeout, lease, type Payment, pollInterval, type WorkerSetup } from './setup';
 
 // An application that books payments. Its handlers call a service, ignore their signal, and sometimes throw or hang.
 
@@ -139,7 +139,7 @@ async function main() {
   const module = await compileDeliveriesApp(setup.database, providers, {
     ...settings,
     channels: { webhooks: settings },
-    pollInterval: 250,
+    pollInterval,
     connectTimeoutMS: lease,
     controllers: [Hooks],
     imports: [
