@@ -126,9 +126,12 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
     if (dataSource && this.channels.all().some(({ workers }) => workers > 0)) requireReplicationMode(dataSource);
     requireIgnoredSchema(this.discovery, this.queue);
     await checkServer(this.database, this.obstacles);
-    const migrates = options.migrate && (await this.database.transaction((run) => environment.mayMigrate(run)));
-    if (migrates) await this.schema.migrate();
-    await this.schema.requireCurrent();
+    const { applied, needed } = await this.schema.status();
+    if (applied !== needed) {
+      const migrates = options.migrate && (await this.database.transaction((run) => environment.mayMigrate(run)));
+      if (migrates) await this.schema.migrate();
+      await this.schema.requireCurrent();
+    }
     this.queue.start.hasTables = true;
     await warnOfCitus(this.database, this.queue.schema);
     await this.transactions.readHome();

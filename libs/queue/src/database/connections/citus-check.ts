@@ -22,13 +22,10 @@ SELECT NOT EXISTS (SELECT FROM pg_dist_node WHERE groupid <> own.groupid) AS "is
  * @param schema the quoted name
  */
 export async function citusObstacle(database: OwnDatabase, schema: string): Promise<Obstacle | undefined> {
-  const node = await database.read(async (run) => {
-    const extensions = await run(`SELECT FROM pg_extension WHERE extname = 'citus'`);
-    if (extensions.length === 0) return undefined;
-    type Row = Record<'isAlone' | 'isCoordinator' | 'hasTriggers' | 'hasTable', boolean>;
-    const [row] = await run<Row>(citusSetupSql, [`${schema}.deliveries`]);
-    return row;
-  });
+  const extensions = await database.poll(`SELECT FROM pg_extension WHERE extname = 'citus'`);
+  if (extensions.length === 0) return undefined;
+  type Row = Record<'isAlone' | 'isCoordinator' | 'hasTriggers' | 'hasTable', boolean>;
+  const [node] = await database.rows<Row>(citusSetupSql, [`${schema}.deliveries`]);
   if (!node || node.isAlone || (node.hasTriggers && node.hasTable)) return undefined;
   const call = `SELECT ${schema}.prepare_for_citus()`;
   return {

@@ -17,7 +17,7 @@ export interface ServerProperties {
 
 /** Reads the server's version, its encoding and the settings that the module checks at startup. */
 export async function readServer(database: OwnDatabase): Promise<ServerProperties> {
-  const rows = await database.rows<ServerProperties>(`
+  const rows = await database.poll<ServerProperties>(`
 SELECT current_setting('server_version') AS version, current_setting('server_encoding') AS encoding,
        current_setting('session_replication_role') AS "replicationRole",
        (SELECT reset_val::integer FROM pg_settings WHERE name = 'extra_float_digits') AS "floatDigits",

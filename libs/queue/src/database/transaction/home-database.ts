@@ -38,7 +38,7 @@ export class HomeDatabase {
 
   /** Reads the module's home. It keeps the last one if that fails. */
   async read(): Promise<void> {
-    const [row] = await this.database.rows<{ home: string }>(`SELECT ${homeSql(this.schema)} AS home`).catch(() => []);
+    const [row] = await this.database.poll<{ home: string }>(`SELECT ${homeSql(this.schema)} AS home`).catch(() => []);
     this.home = row?.home ?? this.home;
     this.isCurrent = row !== undefined;
   }
