@@ -413,6 +413,8 @@ CREATE TABLE delivery_processes (
   email_sender text,
   CONSTRAINT delivery_processes_pkey PRIMARY KEY (id)
 ) WITH (fillfactor=50);
+CREATE INDEX delivery_processes_live_idx ON delivery_processes USING btree (live_until);
+CREATE INDEX delivery_processes_seen_idx ON delivery_processes USING btree (seen_at);
 
 -- Purges that still apply to stored events, whose recipients are only known once a delivery is prepared. Only its owner needs rights
 CREATE TABLE delivery_purges (
@@ -450,6 +452,17 @@ CREATE TABLE delivery_receivers (
 CREATE INDEX delivery_receivers_failing_idx ON delivery_receivers USING btree (failing_since) WHERE failing_since IS NOT NULL;
 -- For forgetting a tenant of webhooks
 CREATE INDEX delivery_receivers_tenant_idx ON delivery_receivers USING btree (tenant) WHERE channel = 'webhooks'::text;
+
+-- Statements that have recorded event types which their process had not reported lately. Reports read and delete the rows. Only its owner needs rights
+CREATE TABLE delivery_recordings (
+  id uuid DEFAULT gen_random_uuid() NOT NULL,
+  application text NOT NULL,
+  is_production boolean NOT NULL,
+  types text[] NOT NULL,
+  began_at timestamp with time zone NOT NULL,
+  ended_at timestamp with time zone NOT NULL,
+  CONSTRAINT delivery_recordings_pkey PRIMARY KEY (id)
+);
 
 -- When deliveries of an event were deleted; the event is deleted 30 days after the last one. Rows are only inserted, so that transactions that delete deliveries of the same event do not wait for each other. Logical replication needs the id as a primary key to delete rows
 CREATE TABLE delivery_removals (

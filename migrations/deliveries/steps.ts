@@ -72,6 +72,8 @@ import { oldProcessRowsStep } from './0078-old-process-rows';
 import { environmentStep } from './0079-environment';
 import { emailTransportsStep } from './0080-email-transports';
 import { eventSchedulesStep } from './0081-event-schedules';
+import { recordingsStep } from './0082-recordings';
+import { reportIndexesStep } from './0083-report-indexes';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
 import {
   workerFunctionsStep24,
@@ -165,6 +167,8 @@ export const migrationSteps: readonly MigrationStep[] = [
   environmentStep,
   emailTransportsStep,
   eventSchedulesStep,
+  recordingsStep,
+  reportIndexesStep,
 ];
 
 /** The schema version that this release requires. */

@@ -39,8 +39,6 @@ BEGIN
           CASE WHEN p.handlers = EXCLUDED.handlers THEN p.handlers ELSE EXCLUDED.handlers END,
           EXCLUDED.recorded, EXCLUDED.seen_at, EXCLUDED.live_until, EXCLUDED.drained_at, EXCLUDED.stopped_at)
   RETURNING * INTO own;
-  DELETE FROM @schema@.delivery_processes WHERE id = ANY (ARRAY (
-    SELECT p.id FROM @schema@.delivery_processes p WHERE p.seen_at < now() - interval '1 day' AND p.live_until < now() FOR UPDATE SKIP LOCKED));
   IF NOT own.may_send OR own.stopped_at IS NOT NULL THEN RETURN own.may_send; END IF;
 
   INSERT INTO @schema@.delivery_handlers AS stored (channel, destination, name, type, subscribed, application, settings)

@@ -46,6 +46,7 @@ const writingCalls: Record<string, string> = {
   next_incoming_ordinal: '',
   note_backlogs: '',
   note_purge: `'handlers', '{"id": 1}'`,
+  note_recording: `'', '{"application": "job", "isProduction": true, "types": ["order_paid"]}'`,
   purge_event_schedules: `'handlers', '{"id": 1}'`,
   purge_repeats: `'handlers', '{"id": 1}'`,
   record_repeats: `'[{"id": "${randomUUID()}", "event_id": "${eventId}", "channel": "post", "first_delivery_id": "${deliveryId}"}]', true`,

@@ -6,8 +6,9 @@ import { outcomeOf, paid, useNotes } from './support';
 const fixture = useNotes();
 const handler = () => handlerOf(orderPaid, { name: 'mail' }, () => undefined);
 // Once the workers have connected, an event would be recorded with its lease. That is another statement, which the
-// connection would prepare after the reset instead of missing it.
-const withoutLeases = { leases: false };
+// connection would prepare after the reset instead of missing it. So is the first one without a note, which follows a
+// report in the background.
+const withOneStatement = { leases: false, runsOperations: false };
 
 const resets: Record<string, (query: (text: string) => Promise<any>) => Promise<unknown>> = {
   'DISCARD ALL': (query) => query('DISCARD ALL'),
@@ -21,14 +22,14 @@ const resets: Record<string, (query: (text: string) => Promise<any>) => Promise<
 /** Each runs all of its statements on one connection. */
 const sessions = {
   async TypeORM() {
-    const app = await fixture.start([handler()], withoutLeases, 1);
+    const app = await fixture.start([handler()], withOneStatement, 1);
     return {
       query: (text: string) => app.dataSource.query(text),
       record: () => app.dataSource.transaction((tx) => app.recorder.record(tx, paid)),
     };
   },
   async pg() {
-    const { recorder } = await fixture.start([handler()], withoutLeases);
+    const { recorder } = await fixture.start([handler()], withOneStatement);
     const pool = new Pool({ connectionString: fixture.database.url, max: 1 });
     fixture.keep({ close: () => pool.end() });
     return {

@@ -124,6 +124,23 @@ SELECT ${epochSecondsSql('now()')} AS now, ${schema}.stored_environment() AS env
             WHERE d.channel = u.channel AND d.status = 'succeeded' AND d.settled_at > now() - interval '90 s'
             ORDER BY d.settled_at DESC LIMIT 100)) AS unattended`;
 
+/**
+ * Selects the {@link Occupancy} of the tables. It is far cheaper to plan than {@link factsSql}, which it can rule out.
+ *
+ * $1 the id of the process
+ */
+export const occupancySql = (schema: string): string => `
+SELECT EXISTS (SELECT FROM ${schema}.delivery_processes p WHERE p.id <> $1) AS "hasOthers",
+       pg_relation_size('${schema}.deliveries') > 0 AS "hasDeliveries"`;
+
+/** Whether the tables hold anything that may not fit a process. */
+export interface Occupancy {
+  /** Whether another process has a report. */
+  readonly hasOthers: boolean;
+  /** False if the table of deliveries is certainly empty. */
+  readonly hasDeliveries: boolean;
+}
+
 /** Returns a row if a finished replay for the handler covers a period. */
 export const coveringReplaySql = new NamedSql(
   ['channel', 'handler', 'type', 'from', 'until'],

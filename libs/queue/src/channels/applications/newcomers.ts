@@ -33,6 +33,7 @@ SELECT was_worker IS NULL AS "isFirstStart" FROM ${schema}.was_worker($applicati
  * Two newcomers take turns, so store the report in the same transaction. A role that can't read the reports isn't
  * checked, which `doctor` reports.
  *
+ * @returns whether the process has to be checked again, because it is a newcomer until its report is stored
  * @throws DeliveriesOptionsError
  */
 export async function refuseConflictingNewcomer(
@@ -40,24 +41,26 @@ export async function refuseConflictingNewcomer(
   { schema, options }: Queue,
   own: Workload,
   drains: boolean,
-): Promise<void> {
+): Promise<boolean> {
+  // Each conflict is about one of these two.
+  if (own.schema === null && own.emailSender === null) return false;
   const rights = await run(
     `SELECT WHERE has_function_privilege('${schema}.was_worker(text, text)', 'EXECUTE')
               AND has_table_privilege('${schema}.delivery_processes', 'SELECT')`,
   );
-  if (rights.length === 0) return;
+  if (rights.length === 0) return false;
   const [newcomer]: { isFirstStart: boolean }[] = await run(newcomerSql, {
     application: own.application,
     schema: own.schema,
     hasChannels: own.channels.length > 0,
   });
-  if (!newcomer) return;
+  if (!newcomer) return false;
   await run('SELECT pg_advisory_xact_lock(hashtextextended($1, 0))', [`nest-deliveries newcomers of ${schema}`]);
   const others = await readWorkloads(run, schema, own.isProduction ? `p.is_production AND ${isRecent}` : isRecent);
   const conflict = newcomer.isFirstStart
     ? (findSharedWork(own, others, schema) ?? findSharedEmails(own, others, schema))
     : findSharedWork(own, drains ? others : others.map((other) => withoutMovableHandlers(other, own)), schema);
-  if (conflict === undefined) return;
+  if (conflict === undefined) return true;
   // The command must leave the tables what they are.
   const { stored } = onlyRow(
     await run<{ stored: EnvironmentName | null }>(`SELECT ${schema}.stored_environment() AS stored`),

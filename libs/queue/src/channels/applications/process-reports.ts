@@ -18,9 +18,12 @@ import { Queue } from '../../database/queue';
 import { NamedSql, type SqlRunner } from '../../database/connections/named-sql';
 import { requireRights } from '../../database/rights/required-rights';
 import { WakeUps } from '../../database/wake-up/wake-ups';
+import { onlyRow } from '../../database/connections/only-row';
 import { describeInterruptedWork } from './interrupted-work';
 import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
+import { type Occupancy, occupancySql } from './mismatches.sql';
 import { refuseConflictingNewcomer } from './newcomers';
+import { RecordedTypes, type RecordingTimes } from './recorded-types';
 import type { Workload } from './workloads';
 import { Retentions } from './retentions';
 import { sendingRights } from './sending-rights';
@@ -45,11 +48,6 @@ const shutdownTimeoutMs = 1_000;
 const hooksRecheckDelayMs = 250;
 /** The delay before a changed setting is reported, in ms. Changes in quick succession share a report. */
 const changeReportDelayMs = 1_000;
-/**
- * How many recorded event types a process tracks. This bounds its memory and its row if an application generates event
- * types dynamically.
- */
-const maxTrackedEventTypes = 500;
 
 /** How long recording waits for the report of an event type that another application may need, in ms. */
 const recordedTypeTimeoutMs = 2_000;
@@ -67,6 +65,8 @@ interface ReportOptions {
   readonly isFirstDrain?: boolean;
   /** Whether to look for mismatches too. An idle process does so at every second report. */
   readonly findsMismatches?: boolean;
+  /** Whether the report only stores a change, such as a new event type, between the regular ones. */
+  readonly isUpdate?: boolean;
   /** Further work for the report's transaction. */
   readonly extraWork?: (run: SqlRunner) => Promise<unknown>;
 }
@@ -119,6 +119,10 @@ export class ProcessReports implements BeforeApplicationShutdown {
   private hasReported = false;
   /** Whether a drain of this process has passed the comparison with other processes. */
   private hasDrained = false;
+  /** The roles in which this process has been found to be no newcomer. */
+  private readonly knownRoles = new Set<'recorder' | 'sender'>();
+  /** Whether this process has found the report of another one. */
+  private hasSeenOthers = false;
   /** The time between two regular reports, in ms. */
   private readonly intervalMs: number;
   /** When this process started, by `performance.now()`. */
@@ -127,8 +131,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
   private reportedAt = -Infinity;
   /** When the next report must be sent even without a poll, by `performance.now()`. */
   private overdueAt = Infinity;
-  /** When this process last recorded each event type, by `performance.now()`. */
-  private readonly lastRecordedAt = new Map<string, number>();
+  private readonly recorded = new RecordedTypes();
   /** The reports that recording has waited for, by event type or by the destination of a handler. */
   private readonly awaitedReports = new Map<string, Promise<unknown>>();
   /** The read of the stored handlers, if a startup hook has recorded an event. */
@@ -196,8 +199,16 @@ export class ProcessReports implements BeforeApplicationShutdown {
       }
       if (!entry || (environment.isBarred && environment.inTests)) return;
       const added = entry === 'drain' ? channels.map(({ name }) => name) : [];
-      await refuseConflictingNewcomer(run, this.queue, this.workload(added), entry === 'drain');
+      await this.checkNewcomer(run, this.workload(added), entry === 'drain');
     });
+  }
+
+  /** Refuses a newcomer that would share its work. An application that is known in this role stays so. */
+  private async checkNewcomer(run: SqlRunner, workload: Workload, drains: boolean): Promise<void> {
+    const role = workload.channels.length > 0 ? 'sender' : 'recorder';
+    if (this.knownRoles.has(role)) return;
+    const isNewcomer = await refuseConflictingNewcomer(run, this.queue, workload, drains);
+    if (!isNewcomer) this.knownRoles.add(role);
   }
 
   /**
@@ -227,7 +238,9 @@ export class ProcessReports implements BeforeApplicationShutdown {
   async beforeApplicationShutdown(): Promise<void> {
     if (this.loop.isStopped) return;
     void this.loop.stop();
-    if (this.reportedAt > -Infinity || this.lastRecordedAt.size > 0) {
+    // The last report says that this process records no more.
+    this.recorded.reported = new Map();
+    if (this.reportedAt > -Infinity || !this.recorded.isEmpty) {
       await withTimeout(shutdownTimeoutMs, this.queueReport());
     }
   }
@@ -303,6 +316,18 @@ export class ProcessReports implements BeforeApplicationShutdown {
   }
 
   /**
+   * Returns the argument of `note_recording` for the statement that inserts these events, unless a report covers them.
+   * A process without regular reports adds no notes, because it would need one for every call.
+   */
+  noteFor(events: readonly { readonly type: string }[]): string | undefined {
+    const { environment, start } = this.queue;
+    if (!start.hasTables || (start.isComplete && !this.isInBackground)) return undefined;
+    const types = this.recorded.unreported(events);
+    if (types.length === 0) return undefined;
+    return JSON.stringify({ application: this.application.name, isProduction: environment.isProduction, types });
+  }
+
+  /**
    * Remembers that this process has recorded these event types, and reports new types at once.
    *
    * @returns the deliveries that subscriptions will add for these events, as far as this process knows
@@ -310,9 +335,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
   noteRecorded(events: readonly { readonly type: string }[]): DueWork[] {
     const now = performance.now();
     for (const { type } of events) {
-      const isNew = !this.lastRecordedAt.has(type);
-      if (isNew && this.lastRecordedAt.size >= maxTrackedEventTypes) continue;
-      this.lastRecordedAt.set(type, now);
+      const isNew = this.recorded.add(type, now);
       if (isNew || now - this.reportedAt > overdueFactor * reportIntervalMs) this.reportWithin(0);
     }
     return events.flatMap(({ type }) => this.handlers.incomingFor(type));
@@ -343,7 +366,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
    * report. Don't call it in a transaction, which may hold the only connection of the database.
    */
   awaitReportOfUnwanted(types: readonly string[]): Promise<unknown> | undefined {
-    return this.awaitReportOnce(types.filter((type) => this.lastRecordedAt.has(type)));
+    return this.awaitReportOnce(types.filter((type) => this.recorded.has(type)));
   }
 
   /** Sends one report for the keys that are new, and waits for the reports of all keys. Never rejects. */
@@ -351,7 +374,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
     if (keys.length === 0 || this.loop.isStopped || !this.queue.start.hasTables) return undefined;
     const newKeys = keys.filter((key) => !this.awaitedReports.has(key));
     if (newKeys.length > 0) {
-      const report = withTimeout(recordedTypeTimeoutMs, this.queueReport());
+      const report = withTimeout(recordedTypeTimeoutMs, this.queueReport({ isUpdate: true }));
       for (const key of newKeys) this.awaitedReports.set(key, report);
     }
     return Promise.all(keys.map((key) => this.awaitedReports.get(key)!));
@@ -366,7 +389,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
   /** Sends a report if one is overdue or the shutdown hooks have changed, and otherwise sets the timer again. */
   private async reportIfOverdue(): Promise<void> {
     const remainingMs = this.overdueAt - performance.now();
-    if (remainingMs <= 0 || this.hadShutdownHooks !== hasShutdownHooks()) await this.queueReport();
+    if (remainingMs <= 0 || this.hadShutdownHooks !== hasShutdownHooks()) await this.queueReport({ isUpdate: true });
     else this.loop.wake(Math.min(remainingMs, this.intervalMs));
   }
 
@@ -382,25 +405,32 @@ export class ProcessReports implements BeforeApplicationShutdown {
     drains = false,
     isFirstDrain = false,
     findsMismatches = true,
+    isUpdate = false,
     extraWork,
   }: ReportOptions): Promise<Refusal> {
     const since = this.isFailing ? -Infinity : this.reportedAt;
     this.reportedAt = performance.now();
     this.overdueAt = Infinity;
     this.hadShutdownHooks = hasShutdownHooks();
+    const recordingTimes = this.recorded.snapshot();
     try {
       await this.database.transaction(async (run) => {
         await this.queue.environment.report(run, this.sends);
         if (drains) this.refuseIfBarred('request');
         if (isStart && this.chosenChannels().length > 0) this.refuseIfBarred('workers');
         if (isFirstDrain || this.isStarting) {
-          await refuseConflictingNewcomer(run, this.queue, this.workload(), isFirstDrain);
+          await this.checkNewcomer(run, this.workload(), isFirstDrain);
         }
-        await this.storeReport(run, this.buildReport(since, drains), { findsMismatches, isStart });
+        await this.storeReport(run, this.buildReport(recordingTimes, since, drains), {
+          findsMismatches,
+          isStart,
+          isUpdate,
+        });
         await extraWork?.(run);
       }, statementTimeoutMs);
       this.isFailing = false;
       this.hasReported = true;
+      if (!this.loop.isStopped) this.recorded.reported = recordingTimes;
       const { backfills } = this.handlers;
       if (backfills.length > 0) this.wakeUps.committed(backfills);
       this.reportWithin(overdueFactor * this.intervalMs);
@@ -427,7 +457,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
   private async storeReport(
     run: SqlRunner,
     contents: object,
-    { findsMismatches, isStart }: ReportOptions,
+    { findsMismatches, isStart, isUpdate }: ReportOptions,
   ): Promise<void> {
     const { schema, options } = this.queue;
     // A command may run without the options of the application.
@@ -458,10 +488,15 @@ export class ProcessReports implements BeforeApplicationShutdown {
     this.handlers.updateStored(row.stored);
     this.scheduledTypes = Object.keys(row.event_ticks ?? {});
     // After a failure, the report skips the comparison, in case that read was the cause.
-    if (findsMismatches && row.may_read && !this.isFailing && !this.loop.isStopped && !options.passive) {
-      this.warnOfMismatches(await findMismatches(run, schema));
-      if (isStart) await this.warnOfInterruptedWork(run);
+    if (!findsMismatches || !row.may_read || this.isFailing || this.loop.isStopped || options.passive) return;
+    if ((isStart || isUpdate) && !this.hasSeenOthers) {
+      const { hasOthers, hasDeliveries } = onlyRow<Occupancy>(await run(occupancySql(schema), [this.id]));
+      this.hasSeenOthers = hasOthers;
+      // Without another report, the only mismatch is a missing handler, which the regular reports look for too.
+      if (!hasOthers && !(isStart && hasDeliveries)) return;
     }
+    this.warnOfMismatches(await findMismatches(run, schema));
+    if (isStart && this.hasSeenOthers) await this.warnOfInterruptedWork(run);
   }
 
   /** Logs a warning if an earlier process on this host ended in the middle of attempts. */
@@ -510,7 +545,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
    *
    * @param since the time up to which recorded events were reported
    */
-  private buildReport(since: number, drains: boolean): object {
+  private buildReport(recordingTimes: RecordingTimes, since: number, drains: boolean): object {
     const { application } = this;
     const { environment, options } = this.queue;
     const now = performance.now();
@@ -563,7 +598,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
       handlers,
       // Times are sent as ages, because the clocks of process and database may differ.
       recorded: Object.fromEntries(
-        [...this.lastRecordedAt].filter(([, at]) => at >= since).map(([type, at]) => [type, now - at]),
+        [...recordingTimes].filter(([, at]) => at >= since).map(([type, at]) => [type, now - at]),
       ),
       unwanted: this.unwanted.toReport(),
       age: now - this.startedAt,

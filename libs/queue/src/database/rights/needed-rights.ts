@@ -71,6 +71,7 @@ export const ownerOnlyTables: readonly string[] = [
   'delivery_applications',
   'delivery_environment',
   'delivery_purges',
+  'delivery_recordings',
   'delivery_repeats',
   'delivery_retentions',
   'delivery_schedules',
@@ -83,7 +84,7 @@ export const ownerOnlyTables: readonly string[] = [
 
 /** The functions that a process may call, or cause a trigger's condition to call. A test compares them with the schema. */
 export const neededFunctions: Readonly<Record<'recording' | 'features', readonly string[]>> = {
-  recording: ['has_subscribers', 'record_many', 'record_one'],
+  recording: ['has_subscribers', 'note_recording', 'record_many', 'record_one'],
   features: [
     'caller',
     'caller_may_report',

@@ -22,6 +22,7 @@ import {
   recordManyCall,
   slicedInsertCall,
   takingOrdinals,
+  withNote,
 } from './insert.sql';
 import { assignOrdinals, assignRelativeOrdinals } from './ordinals';
 import { isKeyed, markInserted, type NewDelivery, type PlannedEvent, type RecordPlan, withDeliveryIds } from './plan';
@@ -33,6 +34,12 @@ const maxDeliveriesWithOrdinals = 20;
 const hasOrderingKey = ({ draft }: NewDelivery): boolean => draft.orderingKey !== null;
 const hasDedupeKey = ({ draft }: NewDelivery): boolean => draft.dedupeKey !== null;
 const isDuplicate = ({ recorded }: NewDelivery): boolean => recorded.state === 'duplicate';
+
+/** What the statement of an insert does besides its call. */
+interface Additions extends Pick<InsertCall, 'note'> {
+  readonly extra?: ExtraWork;
+  readonly extraValues?: readonly string[];
+}
 
 /** Inserts deliveries that may have ordering keys and dedupe keys, on the caller's connection. */
 @Injectable()
@@ -64,11 +71,11 @@ export class DeliveryInserter {
     tx: CallerTransaction,
     events: readonly PlannedEvent[],
     deliveries: readonly NewDelivery[],
-    { skipIdleEvent }: { readonly skipIdleEvent?: boolean },
+    { skipIdleEvent, note }: { readonly skipIdleEvent?: boolean } & Pick<InsertCall, 'note'>,
   ): Promise<void> {
     const mayTakeOrdinals = deliveries.length <= maxDeliveriesWithOrdinals && !deliveries.some(hasDedupeKey);
     if (mayTakeOrdinals && deliveries.some(hasOrderingKey)) {
-      return await this.insertWithOrdinals(tx, events, deliveries);
+      return await this.insertWithOrdinals(tx, events, deliveries, note);
     }
     if (deliveries.some(isKeyed)) await this.lockKeys(tx, deliveries);
     if (skipIdleEvent && deliveries.every(isDuplicate)) return;
@@ -80,22 +87,22 @@ export class DeliveryInserter {
     await this.run(
       tx,
       slicedInsertCall(withDeliveryIds(events, listed), remaining, storyCall(events, listed, currentCause())),
+      { note },
     );
     markInserted(remaining);
   }
 
   /** Inserts a plan's events, and its deliveries that have no key. {@link insertDeferred} inserts the others later. */
-  async insertUnkeyed(tx: CallerTransaction, plan: RecordPlan): Promise<void> {
+  async insertUnkeyed(tx: CallerTransaction, plan: RecordPlan, note: string | undefined): Promise<void> {
     const deliveries = plan.deliveries.flat();
     const unkeyed = deliveries.filter((delivery) => !isKeyed(delivery));
     const story = storyCall(plan.events, deliveries, currentCause());
     const mark = this.nextMark(tx.connection);
-    await this.run(
-      tx,
-      slicedInsertCall(withDeliveryIds(plan.events, deliveries), unkeyed, story),
-      addingMark,
-      String(mark),
-    );
+    await this.run(tx, slicedInsertCall(withDeliveryIds(plan.events, deliveries), unkeyed, story), {
+      note,
+      extra: addingMark,
+      extraValues: [String(mark)],
+    });
     markInserted(unkeyed);
     // An invalid row of a query deletes the events again, which a mark wouldn't show.
     if (plan.queries.length === 0) for (const delivery of deliveries) delivery.mark = mark;
@@ -140,11 +147,12 @@ export class DeliveryInserter {
     tx: CallerTransaction,
     events: readonly PlannedEvent[],
     deliveries: readonly NewDelivery[],
+    note: string | undefined,
   ): Promise<void> {
     const keys = assignRelativeOrdinals(deliveries.filter(hasOrderingKey));
     const story = storyCall(events, deliveries, currentCause());
     const call = recordManyCall(withDeliveryIds(events, deliveries), deliveries, story);
-    await this.run(tx, call, takingOrdinals, keys);
+    await this.run(tx, call, { note, extra: takingOrdinals, extraValues: [keys] });
     markInserted(deliveries);
   }
 
@@ -171,10 +179,11 @@ export class DeliveryInserter {
   private run(
     tx: CallerTransaction,
     call: InsertCall | Promise<InsertCall>,
-    extra?: ExtraWork,
-    ...extraValues: string[]
+    additions: Additions = {},
   ): Promise<string> {
-    if (call instanceof Promise) return call.then((built) => this.run(tx, built, extra, ...extraValues));
-    return tx.answer(insertStatement(this.schema, call, extra), [tx.token, ...insertValues(call), ...extraValues]);
+    if (call instanceof Promise) return call.then((built) => this.run(tx, built, additions));
+    const { note, extra, extraValues = [] } = additions;
+    const noted = withNote(call, note);
+    return tx.answer(insertStatement(this.schema, noted, extra), [tx.token, ...insertValues(noted), ...extraValues]);
   }
 }

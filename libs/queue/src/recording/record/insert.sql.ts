@@ -60,7 +60,12 @@ export interface InsertCall {
   readonly values: readonly SqlText[];
   /** The call that stores the events' searchable names and cause, if they have any. */
   readonly story: StoryCall | undefined;
+  /** The argument of `note_recording`, if the statement must say which application records these events. */
+  readonly note?: string | undefined;
 }
+
+/** Makes a call store a note too, if there is one. */
+export const withNote = (call: InsertCall, note: string | undefined): InsertCall => (note ? { ...call, note } : call);
 
 /** Chooses the cheapest function that inserts these events and deliveries, and builds its arguments. */
 export function insertCall(
@@ -119,8 +124,10 @@ export function recordManyCall(
 }
 
 /** Lists the values of a call's statement that follow the token, and precede those of its {@link ExtraWork}. */
-export const insertValues = ({ values, story }: InsertCall): readonly SqlText[] =>
-  story ? [...values, ...story.values] : values;
+export function insertValues({ values, story, note }: InsertCall): readonly SqlText[] {
+  const withStory = story ? [...values, ...story.values] : values;
+  return note ? [...withStory, note] : withStory;
+}
 
 /** What an insert's statement does first, instead of a separate statement. */
 export interface ExtraWork {
@@ -165,7 +172,7 @@ export function insertStatement(
   call: InsertCall,
   extra?: ExtraWork | typeof entering,
 ): GuardedStatement {
-  const key = `${call.of} ${call.story?.of} ${extra?.name} ${schema}`;
+  const key = `${call.of} ${call.story?.of} ${call.note !== undefined} ${extra?.name} ${schema}`;
   let statement = statements.get(key);
   if (!statement) {
     statement = buildStatement(schema, call, extra);
@@ -175,11 +182,12 @@ export function insertStatement(
 }
 
 function buildStatement(schema: string, call: InsertCall, extra?: ExtraWork | typeof entering): GuardedStatement {
-  const { of, story } = call;
-  const parameters = [...insertParameters[of], ...(story ? storyParameters[story.of] : [])];
+  const { of, story, note } = call;
+  const parameters = [...insertParameters[of], ...(story ? storyParameters[story.of] : []), ...(note ? ['note'] : [])];
   const callSql = (token: string, argumentsSql = placeholders(insertParameters[of])): string => {
     const insertSql = `${schema}.${of}(${token}, ${argumentsSql})`;
-    return story ? storySql(schema, story.of, insertSql) : insertSql;
+    const withStorySql = story ? storySql(schema, story.of, insertSql) : insertSql;
+    return note ? `${schema}.note_recording(${withStorySql}, $note)` : withStorySql;
   };
   // The entering statement proves that the transaction is open, so the function gets no token to check.
   if (extra && !('sql' in extra)) return enteringCall(schema, callSql('NULL'), parameters);

@@ -1,4 +1,5 @@
 import { Injectable } from '@nestjs/common';
+import { ProcessReports } from '../../channels/applications/process-reports';
 import { ChannelRegistry } from '../../channels/registry/channel-registry';
 import type { DueWork } from '../../core/delivery/due-work';
 import { Queue } from '../../database/queue';
@@ -12,7 +13,7 @@ import { RecordingBatches } from './batches';
 import { DeliveryInserter } from './delivery-inserter';
 import { workDueNow } from './due-now';
 import type { EventRow, KeyedRow } from './event-row';
-import { entering, type InsertCall, insertCall, insertStatement, insertValues } from './insert.sql';
+import { entering, type InsertCall, insertCall, insertStatement, insertValues, withNote } from './insert.sql';
 import { isLeasable } from './leasable';
 import {
   fitsOneStatement,
@@ -52,6 +53,8 @@ export interface WriteOptions {
   readonly skipIdleEvent?: boolean;
   /** Doesn't defer any delivery to the end of a batch. */
   readonly atOnce?: boolean;
+  /** Says which application records the events; see {@link InsertCall.note}. */
+  readonly note?: string | undefined;
 }
 
 /** The write step of recording: it chooses and sends the statements that insert a plan's events and deliveries. */
@@ -64,12 +67,15 @@ export class PlanWriter {
     private readonly batches: RecordingBatches,
     private readonly queries: QueryInserter,
     private readonly leases: RecordedLeases,
+    private readonly reports: ProcessReports,
   ) {}
 
   /** Writes a plan: with one statement, unless it has keys or queries, or is very large. */
   async write(tx: CallerTransaction, plan: RecordPlan): Promise<Written> {
     const rowCount = plan.deliveries.reduce((sum, { length }) => sum + length, plan.events.length);
-    if (!fitsOneStatement(plan) || rowCount > rowsPerSlice) return await this.writeInSteps(tx, plan);
+    if (!fitsOneStatement(plan) || rowCount > rowsPerSlice) {
+      return await this.writeInSteps(tx, plan, { note: this.reports.noteFor(plan.events) });
+    }
     const insert = this.prepareInsert(tx.connection, plan);
     const answer = await this.runInsert(tx, insert.call);
     return await this.readAnswer(tx, plan, insert, answer);
@@ -80,8 +86,9 @@ export class PlanWriter {
     const deliveries = plan.deliveries.flat();
     const story = storyCall(plan.events, deliveries, currentCause());
     const offer = this.leases.isOpen && isLeasable(plan) && this.leases.offer(connection, plan.events[0], deliveries);
-    if (offer) return { call: { of: 'record_leased', values: offer.values, story }, offer };
-    return { call: insertCall(withDeliveryIds(plan.events, deliveries), deliveries, story) };
+    const note = this.reports.noteFor(plan.events);
+    if (offer) return { call: { of: 'record_leased', values: offer.values, story, note }, offer };
+    return { call: withNote(insertCall(withDeliveryIds(plan.events, deliveries), deliveries, story), note) };
   }
 
   /** Sends the statement that inserts the events and deliveries, and returns the answer of its function. */
@@ -124,7 +131,7 @@ export class PlanWriter {
     const keyed = deliveries.filter(isKeyed);
     if (keyed.length > 0 && !options.atOnce && this.batches.isOpenFor(tx)) {
       // The events come first, because a deferred delivery whose event is missing counts as rolled back.
-      await this.inserter.insertUnkeyed(tx, plan);
+      await this.inserter.insertUnkeyed(tx, plan, options.note);
       await this.batches.defer(tx, keyed);
     } else {
       if (keyed.length > 0) await this.batches.insertAheadOf(tx, keyed);
