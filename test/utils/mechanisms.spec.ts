@@ -72,6 +72,13 @@ test('withTimeout returns the result of work that ends in time, and undefined fo
   expect(await withTimeout(1, new Promise(() => undefined))).toBeUndefined();
 });
 
+test('withTimeout sets no timer with a negative delay, of which Node warns', async () => {
+  const set = jest.spyOn(globalThis, 'setTimeout');
+  await withTimeout(-0.5, Promise.resolve());
+  expect(set.mock.lastCall![1]).toBe(0);
+  set.mockRestore();
+});
+
 test('withTimeout clears its timer, which keeps the process alive unless ref is false', async () => {
   const [set, clear] = [jest.spyOn(globalThis, 'setTimeout'), jest.spyOn(globalThis, 'clearTimeout')];
   const results = [{}, { ref: false }].map((options) => withTimeout(60_000, Promise.resolve(), options));

@@ -1,6 +1,7 @@
 /**
  * Waits for `work`, but no longer than `timeoutMs`. Returns undefined if the work is late, and doesn't cancel it.
  *
+ * @param timeoutMs a negative time counts as 0, because Node 24 warns of such a timer
  * @param options.ref whether the timer keeps the process alive. Default: true
  */
 export async function withTimeout<T>(
@@ -10,7 +11,7 @@ export async function withTimeout<T>(
 ): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
   const timeout = new Promise<undefined>((resolve) => {
-    timer = setTimeout(resolve, timeoutMs, undefined);
+    timer = setTimeout(resolve, Math.max(0, timeoutMs), undefined);
     if (!ref) timer.unref();
   });
   try {

@@ -16,7 +16,8 @@ export function randomTimes(count: number, rate: number, seed: number, from = mo
 export async function callAt(times: readonly number[], call: (index: number) => Promise<void>): Promise<void> {
   const calls: Promise<void>[] = [];
   for (const [index, at] of times.entries()) {
-    if (at > monotonic()) await sleep(at - monotonic());
+    const delayMs = at - monotonic();
+    if (delayMs > 0) await sleep(delayMs);
     calls.push(call(index));
   }
   await Promise.all(calls);

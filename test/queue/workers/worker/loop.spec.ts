@@ -32,6 +32,13 @@ it('runs once for several wake-ups, at the earliest', async () => {
   expect(began).toEqual([20]);
 });
 
+it('sets no timer with a negative delay, of which Node warns', () => {
+  const set = jest.spyOn(globalThis, 'setTimeout');
+  loopOf().loop.wake(-3);
+  expect(set).toHaveBeenCalledWith(expect.any(Function), 0);
+  set.mockRestore();
+});
+
 it('runs one more pass after the one during which it was woken', async () => {
   const slow = gate();
   const { loop, began } = loopOf(() => slow.passed);

@@ -27,7 +27,7 @@ export class PollTicks {
         }
         resolve();
       };
-      const timer = maxWaitMs < intervalMs ? setTimeout(wake, Math.ceil(maxWaitMs)) : undefined;
+      const timer = maxWaitMs < intervalMs ? setTimeout(wake, Math.max(0, Math.ceil(maxWaitMs))) : undefined;
       signal?.addEventListener('abort', wake);
       tick.sleepers.add(wake);
     });

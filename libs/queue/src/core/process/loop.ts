@@ -58,11 +58,13 @@ export class Loop<Result = void, Arg = never> {
 
   /** Starts a pass in `ms`, or after the one that is then in progress. Of several calls, the earliest time counts. */
   wake(ms = 0): void {
-    const at = performance.now() + ms;
+    // Node 24 warns of a timer with a negative delay.
+    const delayMs = Math.max(0, ms);
+    const at = performance.now() + delayMs;
     if (this.isStopped || at >= this.wakesAt) return;
     clearTimeout(this.timer);
     this.wakesAt = at;
-    this.timer = inOwnContext(() => setTimeout(() => void this.runNext(), ms).unref());
+    this.timer = inOwnContext(() => setTimeout(() => void this.runNext(), delayMs).unref());
   }
 
   /** Ends the timers, and resolves when the pass in progress has ended. A long pass should check `isStopped`. */

@@ -30,7 +30,7 @@ export class Confirmations {
   add(leased: LeasedEvent, at = leased.confirmAt): void {
     leased.confirmAt = at;
     this.events.add(leased);
-    this.loop.wake(Math.max(0, at - performance.now()));
+    this.loop.wake(at - performance.now());
   }
 
   /**

@@ -66,7 +66,7 @@ export class EventTicker {
   expect(next: NextEventTicks): void {
     if (next === null) return;
     const ms = Math.min(...this.runningEvents.map((event) => msUntilDue(next, event)));
-    if (ms < dayMs) this.loop.wake(Math.max(0, ms));
+    if (ms < dayMs) this.loop.wake(ms);
   }
 
   /**

@@ -121,7 +121,7 @@ export class Ticker {
     if (this.runningSchedules.length === 0) return;
     const age = performance.now() - this.lastReadAt;
     if (this.inTests || age >= idleReadIntervalMs) this.loop.wake();
-    else if (this.hasDueTick) this.loop.wake(Math.max(0, retryIntervalMs - age));
+    else if (this.hasDueTick) this.loop.wake(retryIntervalMs - age);
   }
 
   /**

@@ -89,7 +89,7 @@ export class CatchUps implements SendSubscriber {
     if (ofOutage?.resume()) this.steps.wake();
     if (attempt <= minFailuresOfLateSuccess || !this.findReceiver(channel, lane ?? '')) return;
     this.lateIds.add(deliveryId);
-    this.lateReads.wake(Math.max(0, this.lateReadAt + lateReadIntervalMs - performance.now()));
+    this.lateReads.wake(this.lateReadAt + lateReadIntervalMs - performance.now());
   }
 
   /** Stops all catch-ups. The retries that they have not released keep their times. */
