@@ -3,8 +3,8 @@
 // success. Triggers delete the email, so the statements of workers, clean-up and purges are the same for every
 // application and release. The ciphertext is bound to its event's id.
 //
-// A queued email of up to 64 KiB is usually read without a separate statement. The claim by id returns it, and the
-// emails of a scan share one read.
+// A queued email of up to 64 KiB is usually read without a separate statement. A claim by id or a scan that claims
+// ahead returns it, and the emails of an ordinary scan share one read.
 import type { Attempt, Delivery } from '../../../deliveries/src';
 import {
   BatchLoader,
@@ -40,7 +40,7 @@ const sharedReadSql = (schema: string, eventId: string): string => `(
     FROM ${schema}.queued_emails q
    WHERE q.event_id = ${eventId} AND octet_length(q.sealed) <= ${maxSharedReadBytes})`;
 
-/** What the claim of a new delivery reads for `readIfSmall`. */
+/** What claims read for `readIfSmall`. */
 export const emailClaimReads: Tuning['reads'] = {
   name: 'emails',
   sql: (schema) => sharedReadSql(schema, 'd.event_id'),

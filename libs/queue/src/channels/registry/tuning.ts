@@ -12,7 +12,7 @@ export const tuning: unique symbol = Symbol('tuning');
 /** Internal hints with which a channel of this package saves statements, or sets limits for its handlers. */
 export interface Tuning {
   /**
-   * The data that a send needs from other tables. The claim of a delivery that was just recorded reads it, and
+   * The data that a send needs from other tables. A claim by id and a scan that claims ahead read it, and
    * `readWithClaim` returns it. `sql` is an expression on the delivery `d` that can't fail, and `name` identifies its
    * text.
    */

@@ -120,7 +120,7 @@ export interface ClaimRow extends QueuePosition {
   readonly claimed_ms: number;
   /** Whether the lane is on hold. Statements that don't claim from held lanes omit it. */
   readonly held?: boolean;
-  /** The result of the channel's `Tuning.reads`. Only the claim of recorded deliveries returns it. */
+  /** The result of the channel's `Tuning.reads`. Only a claim by id and a scan that claims ahead return it. */
   readonly extra?: unknown;
 }
 

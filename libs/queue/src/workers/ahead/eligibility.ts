@@ -5,15 +5,15 @@ import type { Claim } from '../../core/delivery/row';
 import { movableBackoffOf } from '../settle/decide-settlement';
 
 /** Returns the names of a channel's handlers whose deliveries may be claimed ahead. */
-export function handlersThatMayWait({ instance, lanes }: Channel): ReadonlySet<string> {
-  const handlers = instance[tuning]?.handlers;
+export function handlersThatMayWait(channel: Channel): ReadonlySet<string> {
+  const handlers = channel.instance[tuning]?.handlers;
   const names = new Set<string>();
   for (const [name, rules] of handlers?.rules ?? []) {
     const ownLimit = rules.perSecond ?? rules.perSecondPerTenant ?? rules.globalConcurrency ?? rules.batchSize;
     const needsScanAtStart = ownLimit !== undefined || rules.hasPriority || handlers?.limit?.handlers.has(name);
     // A crash costs a waiting claim an attempt, which matters with `maxAttempts` or a list of delays.
-    const settings = lanes?.get(name);
-    const hasUnlimitedAttempts = settings !== undefined && movableBackoffOf(settings) !== undefined;
+    // Email handlers have no settings of their own.
+    const hasUnlimitedAttempts = movableBackoffOf(channel.lanes?.get(name) ?? channel) !== undefined;
     if (hasUnlimitedAttempts && !needsScanAtStart) names.add(name);
   }
   return names;

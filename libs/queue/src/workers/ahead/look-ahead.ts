@@ -1,7 +1,8 @@
 import { BoundedMap } from '../../../../utils/src';
 import type { LaneHolds } from '../../channels/pause/lane-holds';
 import type { Channel } from '../../channels/registry/channel-registry';
-import { type Claim, type ScanPath, storedTenantOf } from '../../core/delivery/row';
+import { tuning, type Tuning } from '../../channels/registry/tuning';
+import { type Claim, type ScanPath, type SendOutcome, storedTenantOf } from '../../core/delivery/row';
 import type { Claimer, ScanResult } from '../claim/claimer';
 import { type Limits, noLimits, withClosedMembers } from '../claim/limits';
 import { ScanCursor, type Visit } from '../claim/scan-cursor';
@@ -22,6 +23,7 @@ export interface AheadScan {
   readonly cursor: ScanCursor;
   /** The handlers from which it takes. It takes nothing if a pause of one of them is near. */
   readonly aheadLanes: readonly string[];
+  readonly reads: Tuning['reads'];
 }
 
 /** The services that a {@link LookAhead} needs. */
@@ -44,6 +46,8 @@ export class LookAhead {
   private readonly paces = new BoundedMap<string, Pace>(maxPaces);
   /** Scans that claim ahead have their own positions, so that they take no turn away from the others. */
   private readonly cursors = { lane: new ScanCursor(), ordered: new ScanCursor() };
+  /** When an attempt last ended in a way that may have paused the channel, by `performance.now()`. */
+  private mayHavePausedAt = -Infinity;
 
   constructor(
     private readonly channel: Channel,
@@ -84,6 +88,15 @@ export class LookAhead {
     }
     if (mayWait(claim)) pace.recordEnd(durationMs);
     else pace.rest();
+  }
+
+  /**
+   * Notes the outcome of an attempt. A channel that holds no lanes pauses itself instead, so after a retry or a
+   * postponement, none of its earlier claims may start.
+   */
+  recordOutcome({ type }: SendOutcome): void {
+    const holdsLanes = this.channel.instance[tuning]?.handlers?.holdsLanes ?? true;
+    if (!holdsLanes && (type === 'retry' || type === 'postponed')) this.mayHavePausedAt = performance.now();
   }
 
   /** The backlogs of which a scan should claim ahead now. */
@@ -129,7 +142,8 @@ export class LookAhead {
       handlers.add(backlog.group);
     }
     const limits = { ...noLimits, members, defaultMemberCapacity: 0, sameNameMemberCapacity: 0 };
-    return { slots: limits.free, limits, cursor: this.cursors[path], aheadLanes: [...handlers] };
+    const reads = this.channel.instance[tuning]?.reads;
+    return { slots: limits.free, limits, cursor: this.cursors[path], aheadLanes: [...handlers], reads };
   }
 
   /**
@@ -164,7 +178,10 @@ export class LookAhead {
    * @param beside limits the choice to the queue of this claim
    */
   takeNext(limits: () => Limits, beside?: Claim): Claim | undefined {
-    this.room.returnIf(({ delivery, askedAt }) => this.parts.holds.hasHeldHandler(delivery.lane!, askedAt));
+    this.room.returnIf(
+      ({ delivery, askedAt }) =>
+        askedAt <= this.mayHavePausedAt || this.parts.holds.hasHeldHandler(delivery.lane!, askedAt),
+    );
     return this.room.takeNext((claim) => {
       if (beside && queueOf(claim) !== queueOf(beside)) return false;
       return hasCapacity(limits(), { ...memberKeyForClaim(claim), isFull: false });

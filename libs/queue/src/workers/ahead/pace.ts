@@ -52,9 +52,9 @@ export class Pace {
     if (this.endTimes.length > maxWaitingClaims) this.endTimes.shift();
   }
 
-  /** Measures the payloads of the latest claims, which stand for those of the next ones. */
+  /** Measures the payloads of the latest claims, and what was read with them. They stand for those of the next ones. */
   measurePayloads(claims: readonly Claim[]): void {
-    const sizes = claims.map(({ delivery }) => Buffer.byteLength(JSON.stringify(delivery.payload)));
+    const sizes = claims.map(({ delivery, extra }) => Buffer.byteLength(JSON.stringify([delivery.payload, extra])));
     this.payloadBytes = Math.max(...sizes);
   }
 

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { tuning } from '../../channels/registry/tuning';
+import { tuning, type Tuning } from '../../channels/registry/tuning';
 import type { Channel } from '../../channels/registry/channel-registry';
 import { BatchLoader } from '../../database/connections/batch-loader';
 import { orderValues } from '../../database/connections/named-sql';
@@ -81,6 +81,8 @@ export interface ScanRequest {
   readonly floors?: ScanFloors | undefined;
   /** The lanes from which the scan claims ahead. Undefined for a scan that fills free slots. */
   readonly aheadLanes?: readonly string[];
+  /** What a scan that claims ahead reads with each delivery. */
+  readonly reads?: Tuning['reads'];
 }
 
 /** What a scan of ordering keys may claim, and where it starts. */
@@ -369,14 +371,15 @@ export class Claimer {
    */
   private async scan<Extra extends string>(
     statement: Statement<ClaimParameter | ScanParameter | keyof ScanFloors | Extra>,
-    { cursor, limits = noLimits, floors, aheadLanes }: ScanRequest,
+    { cursor, limits = noLimits, floors, aheadLanes, reads }: ScanRequest,
     statementValues: (start: ScanStart) => ParameterValues<CallerParameter | Extra>,
   ): Promise<ScanResult> {
     const start = cursor.start();
     const commonValues = scanValues(start, limits);
     const values = statementValues(start);
     const ranges = floors?.ranges(scanLayout(this.statementVariant(values.channel)), start.keys);
-    const { claims, firstRow } = await this.runClaim<string>(aheadLanes ? aheadStatement(statement) : statement, {
+    const chosenStatement = aheadLanes ? aheadStatement(statement, reads) : statement;
+    const { claims, firstRow } = await this.runClaim<string>(chosenStatement, {
       ...values,
       ...commonValues,
       ...floors,

@@ -1,4 +1,4 @@
-import { byId, claimable, claimedColumns, stillPending, unfinished } from '../../core/delivery/row';
+import { byId, claimable, stillPending, unfinished } from '../../core/delivery/row';
 import { replaceOlderSql, replacesAllOlder } from '../../channels/order/latest-only.sql';
 import { startAge } from '../../channels/order/subject-keys';
 import { laneHeld } from '../../channels/pause/lane-row.sql';
@@ -7,7 +7,7 @@ import { recordCrashesSql, dueColumns, leaseDueRowsSql } from './claim.sql';
 import { headCandidatesSql, isLate, readsKeys } from './head-candidates.sql';
 import { readyInKey } from './ready.sql';
 import type { ScanLayout } from './scan-layout.sql';
-import { reportSql, scanIndex, scanSql, skipsGroupSql } from './scan.sql';
+import { reportSql, type ScanForm, scanIndex, scanSql, skipsGroupSql } from './scan.sql';
 
 /**
  * Claims due heads of ordering keys. The head of a key is its first unfinished delivery.
@@ -44,7 +44,7 @@ export function claimHeadsSql(
   schema: string,
   known: string | undefined,
   layout: ScanLayout,
-  precondition: string,
+  { precondition, columns }: ScanForm,
   floors?: 'ordering_key',
 ): string {
   const index = scanIndex(schema, layout, readyInKey, floors);
@@ -98,7 +98,7 @@ released AS (
 ${chooseProbesSql(schema, 'locked_heads', '$waits')},
 ${recordCrashesSql(schema)},
 -- Leases the due heads to this process.
-claimed AS (${leaseDueRowsSql(schema, `${claimedColumns}, due.held`, [startAge])})
+claimed AS (${leaseDueRowsSql(schema, `${columns}, due.held`, [startAge])})
 ${report}`;
 }
 

@@ -1,11 +1,11 @@
-import { claimable, claimedColumns, laneConditions, unleased } from '../../core/delivery/row';
+import { claimable, laneConditions, unleased } from '../../core/delivery/row';
 import { anyLaneDue, holdOfLaneSql, isFarFromOver } from '../../channels/pause/lane-row.sql';
 import { firstParkedSql } from '../../channels/pause/parking.sql';
 import { recordCrashesSql, dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
 import { visitedLaneFloor, toMicroseconds } from './floor-ranges.sql';
 import { canRun, knowsLane, mayTake } from './known-work.sql';
 import { firstBecameDue, readyInLane } from './ready.sql';
-import { reportSql, scanIndex, scanSql, skipsGroupSql } from './scan.sql';
+import { reportSql, type ScanForm, scanIndex, scanSql, skipsGroupSql } from './scan.sql';
 import { inVisitedMember, type ScanLayout } from './scan-layout.sql';
 
 /**
@@ -98,14 +98,13 @@ function candidatesSql(
  * since the snapshot, the lock returns a position that the lease can't see, and the row is left to the next claim.
  *
  * @param known the parameter with `Channel.knownWork`, if any
- * @param precondition an SQL condition without which the scan visits nothing
  * @param floors see `scanIndex`. It also adds $anyParked, because the index of parked deliveries can't have a floor
  */
 export function claimLanesSql(
   schema: string,
   known: string | undefined,
   layout: ScanLayout,
-  precondition: string,
+  { precondition, columns }: ScanForm,
   floors?: 'due_at',
 ): string {
   const parks = !layout.groupsAreHandlers;
@@ -153,7 +152,7 @@ due AS MATERIALIZED (
    WHERE visited.taken > 0
 ),
 -- Leases them to this process.
-claimed AS (${leaseDueRowsSql(schema, claimedColumns, [], 'd.ctid = due.position')}),
+claimed AS (${leaseDueRowsSql(schema, columns, [], 'd.ctid = due.position')}),
 ${recordCrashesSql(schema, 'd.id IN (SELECT id FROM claimed)')}
 ${report}`;
 }

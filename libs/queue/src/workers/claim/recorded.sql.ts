@@ -1,4 +1,4 @@
-import { type ClaimPath, claimedColumns, stillPending, unfinished } from '../../core/delivery/row';
+import { type ClaimPath, stillPending, unfinished } from '../../core/delivery/row';
 import { startAge } from '../../channels/order/subject-keys';
 import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
 import { holdOfLaneSql } from '../../channels/pause/lane-row.sql';
@@ -46,13 +46,13 @@ const isHead = (schema: string): string => `d.id = (
  * $events their ids · $closedLanes lanes that get nothing · $groupLimits and $defaultGroupCapacity from
  * `FastPathLimits`
  *
- * @param extra an expression on the claimed row `d`, which is returned as `extra`
+ * @param columns the columns to return for each claimed row `d`
  * @param known the parameter with `Channel.knownWork`, if any
  */
 export function claimRecordedSql(
   schema: string,
   path: ClaimPath,
-  extra: string | undefined,
+  columns: string,
   known: string | undefined,
   layout: ScanLayout,
 ): string {
@@ -61,7 +61,6 @@ export function claimRecordedSql(
     isOrdered && layout.groupsAreHandlers
       ? `${isLatestOnly('d')} AND (${isOutdated(schema)} OR (${isHead(schema)}) IS FALSE)`
       : 'false';
-  const columns = `${claimedColumns}${extra === undefined ? '' : `, ${extra} AS extra`}`;
   const mayStart = `d.due_at <= now()
           AND d.lane <> ALL ($closedLanes::text[])
           AND NOT ${lanePaused(schema, '$channel', 'd.lane')}

@@ -164,6 +164,14 @@ function memberStateSql(schema: string, layout: ScanLayout, takenBefore: string)
 export const noPauseIsNear = (schema: string): string =>
   `(SELECT NOT ${schema}.paused_lanes($channel) && array_append($aheadLanes::text[], ''))`;
 
+/** The parts in which an ordinary scan and one that claims ahead differ. */
+export interface ScanForm {
+  /** An SQL condition without which the scan visits nothing. */
+  readonly precondition: string;
+  /** The columns that the scan returns for each claimed delivery `d`. */
+  readonly columns: string;
+}
+
 /** The parts in which the scan of lanes and the scan of ordering keys differ. */
 export interface ScanParts {
   readonly index: ScanIndex;

@@ -1,5 +1,5 @@
 import type { Tuning } from '../../channels/registry/tuning';
-import type { ClaimPath } from '../../core/delivery/row';
+import { claimedColumns, type ClaimPath } from '../../core/delivery/row';
 import { numberParameters } from '../../database/connections/named-sql';
 import { parkSql, unparkSql } from '../../channels/pause/parking.sql';
 import { claimBatchSql, deferRetriesSql } from './batch.sql';
@@ -10,7 +10,7 @@ import { claimPlainSql } from './plain.sql';
 import { makeReadySql } from './ready.sql';
 import { claimRecordedSql } from './recorded.sql';
 import { handlersFirst, type ScanLayout, tenantsFirst } from './scan-layout.sql';
-import { noPauseIsNear } from './scan.sql';
+import { noPauseIsNear, type ScanForm } from './scan.sql';
 import { sleepSql } from './sleep.sql';
 
 /**
@@ -35,8 +35,8 @@ export interface Statement<Parameter extends string = string> {
    * the variant that uses it.
    */
   readonly parameters: readonly Parameter[];
-  /** @param precondition an SQL condition without which a scan takes nothing. Other statements ignore it */
-  readonly sql: (schema: string, known: string | undefined, layout: ScanLayout, precondition: string) => string;
+  /** @param form what a scan checks and returns. Other statements ignore it */
+  readonly sql: (schema: string, known: string | undefined, layout: ScanLayout, form: ScanForm) => string;
   /** Set if the statement has the same text for all variants. */
   readonly isUniform?: true;
   /** Set for a scan that claims ahead. A channel can send without it, so its refusal is no obstacle. */
@@ -85,13 +85,13 @@ export const statements = {
     name: 'deliveries_claim_lanes_floors',
     standsFor: 'deliveries_claim_lanes',
     parameters: [...claimParameters, ...scanParameters, 'ranges', 'scheduledFrom', 'anyParked'],
-    sql: (schema, known, layout, precondition) => claimLanesSql(schema, known, layout, precondition, 'due_at'),
+    sql: (schema, known, layout, form) => claimLanesSql(schema, known, layout, form, 'due_at'),
   },
   headsFromFloors: {
     name: 'deliveries_heads_floors',
     standsFor: 'deliveries_heads',
     parameters: [...headsParameters, 'ranges', 'scheduledFrom'],
-    sql: (schema, known, layout, precondition) => claimHeadsSql(schema, known, layout, precondition, 'ordering_key'),
+    sql: (schema, known, layout, form) => claimHeadsSql(schema, known, layout, form, 'ordering_key'),
   },
   floors: {
     name: 'deliveries_floors',
@@ -149,6 +149,13 @@ export const statements = {
   makeReady: { name: 'deliveries_make_ready', parameters: ['channel', 'most'], sql: makeReadySql, isUniform: true },
 } as const satisfies Record<string, Statement>;
 
+/** Returns the name of a claim that also reads a channel's `reads`. */
+const nameWith = (name: string, reads: Tuning['reads']): string => (reads ? `${name}_${reads.name}` : name);
+
+/** Returns the columns of a claimed delivery, with the result of a channel's `reads`. */
+const columnsWith = (schema: string, reads: Tuning['reads']): string =>
+  reads ? `${claimedColumns}, ${reads.sql(schema)} AS extra` : claimedColumns;
+
 /**
  * Returns the statement that claims just recorded deliveries on a path by id, and reads the channel's `reads` with
  * them.
@@ -157,19 +164,21 @@ export const recordedStatement = (
   path: ClaimPath,
   reads?: Tuning['reads'],
 ): Statement<(typeof recordedParameters)[number]> => ({
-  name: `deliveries_claim_recorded_${path}${reads ? `_${reads.name}` : ''}`,
+  name: nameWith(`deliveries_claim_recorded_${path}`, reads),
   parameters: recordedParameters,
-  sql: (schema, known, layout) => claimRecordedSql(schema, path, reads?.sql(schema), known, layout),
+  sql: (schema, known, layout) => claimRecordedSql(schema, path, columnsWith(schema, reads), known, layout),
 });
 
 /**
- * Returns the form of a scan that claims ahead. It is prepared separately, so that ordinary scans need no right to call
- * a function.
+ * Returns the form of a scan that claims ahead. It also reads the channel's `reads`, so that no slot waits for them. It
+ * is prepared separately, so that ordinary scans need no right to call a function or to read other tables.
  */
-export const aheadStatement = (scan: Statement): Statement => ({
+export const aheadStatement = (scan: Statement, reads: Tuning['reads']): Statement => ({
   ...scan,
-  name: `${scan.name}_ahead`,
+  name: nameWith(`${scan.name}_ahead`, reads),
   parameters: [...scan.parameters, 'aheadLanes'],
+  sql: (schema, known, layout) =>
+    scan.sql(schema, known, layout, { precondition: noPauseIsNear(schema), columns: columnsWith(schema, reads) }),
   isAhead: true,
 });
 
@@ -178,10 +187,10 @@ export const statementName = ({ name }: Statement, variant: Variant): string =>
   variant === 'own' ? name : `${name}_${variant}`;
 
 /** Returns the text of a statement's variant, with numbered parameters. */
-export function statementText({ sql, parameters, isAhead }: Statement, schema: string, variant: Variant): string {
+export function statementText({ sql, parameters }: Statement, schema: string, variant: Variant): string {
   const layout = scanLayout(variant);
-  const precondition = isAhead ? noPauseIsNear(schema) : 'true';
+  const form = { precondition: 'true', columns: claimedColumns };
   return variant === 'known'
-    ? numberParameters([...parameters, 'known'], sql(schema, '$known', layout, precondition))
-    : numberParameters(parameters, sql(schema, undefined, layout, precondition));
+    ? numberParameters([...parameters, 'known'], sql(schema, '$known', layout, form))
+    : numberParameters(parameters, sql(schema, undefined, layout, form));
 }

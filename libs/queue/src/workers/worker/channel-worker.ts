@@ -395,6 +395,7 @@ export class ChannelWorker {
         started: () => this.lanes.recordCallStart(claim),
         sent: (took, others, outcome) => {
           this.lanes.recordSendDuration(claim, took, others);
+          this.lanes.ahead.recordOutcome(outcome);
           this.lanes.isRefused = outcome.type === 'retry';
         },
         restLane: (durationMs) => this.lanes.rest(claim, durationMs),
