@@ -281,25 +281,25 @@ export const mutants = [
   },
   {
     rule: 'Clean-up keeps a cancelled delivery until its lease ends',
-    file: 'libs/queue/src/upkeep/clean-up/clean-up.sql.ts',
+    file: 'libs/queue/src/upkeep/clean-up/ended-deliveries.sql.ts',
     test: 'test/queue/upkeep/clean-up/clean-up.slow.spec.ts',
     changes: [['AND (d.lease_expires_at IS NULL OR d.lease_expires_at <= now())', '']],
   },
   {
     rule: 'Clean-up abandons a key as a whole',
-    file: 'libs/queue/src/upkeep/clean-up/clean-up.sql.ts',
+    file: 'libs/queue/src/upkeep/clean-up/abandon.sql.ts',
     test: 'test/queue/races/abandon.slow.spec.ts',
     changes: [['cardinality(behind) = waiting', 'cardinality(behind) <= waiting']],
   },
   {
     rule: 'Clean-up abandons a key only under the lock that recorders take',
-    file: 'libs/queue/src/upkeep/clean-up/clean-up.sql.ts',
+    file: 'libs/queue/src/upkeep/clean-up/abandon.sql.ts',
     test: 'test/queue/races/abandon.slow.spec.ts',
     changes: [["eachOrderingSql(schema, 'FOR UPDATE SKIP LOCKED')", "eachOrderingSql(schema, 'OFFSET 0')"]],
   },
   {
     rule: 'Clean-up keeps the row of a key that is in use',
-    file: 'libs/queue/src/upkeep/clean-up/clean-up.sql.ts',
+    file: 'libs/queue/src/upkeep/clean-up/idle-keys.sql.ts',
     test: 'test/queue/upkeep/clean-up/clean-up.slow.spec.ts',
     changes: [
       [

@@ -227,7 +227,8 @@ export {
 export { shortageOf } from './database/connections/shortages';
 export { tlsProblemOf } from './database/connections/tls-errors';
 export { WorkerDatabase } from './database/connections/worker-database';
-export { checkDataSource, dataSourceClass, Queue } from './database/queue';
+export { Queue } from './database/queue';
+export { checkDataSource, dataSourceClass } from './database/find-data-source';
 
 // The application's clients and transactions
 export type { TransactionHandle } from './database/clients/adapter';
@@ -336,10 +337,10 @@ export {
 } from './upkeep/change/change.sql';
 export { LaneControl } from './upkeep/change/lane-control';
 export { hurrySql } from './upkeep/change/send-now.sql';
-export { emptyEventsSql, purgeMark } from './upkeep/clean-up/clean-up.sql';
+export { emptyEventsSql, purgeMark } from './upkeep/clean-up/events.sql';
 export { type CleanUpBatch, DeliveryCleaner } from './upkeep/clean-up/delivery-cleaner';
 export { eraseRepeatsSql, eraseSql, notePurge, notePurgeSql } from './upkeep/clean-up/purge.sql';
-export { cleanUpInWords, type CleanUpReport } from './upkeep/clean-up/retention';
+export { cleanUpInWords, type CleanUpReport } from './upkeep/clean-up/tally';
 export { unsubscribe, type Unsubscribed } from './upkeep/incoming/unsubscribe';
 export {
   hasSchedule,

@@ -1,4 +1,20 @@
-import * as cleanUp from '../../../libs/queue/src/upkeep/clean-up/clean-up.sql';
+import {
+  abandonSql,
+  countWaitingSql,
+  lockFailuresSql,
+  lockOrderingsSql,
+} from '../../../libs/queue/src/upkeep/clean-up/abandon.sql';
+import { deleteEndedSql } from '../../../libs/queue/src/upkeep/clean-up/ended-deliveries.sql';
+import {
+  deleteAuditEventsSql,
+  deleteIdleEventsSql,
+  deleteUnreferencedEventsSql,
+} from '../../../libs/queue/src/upkeep/clean-up/events.sql';
+import {
+  deleteOrderingsSql,
+  lockIdleOrderingsSql,
+  pageOfOrderingsSql,
+} from '../../../libs/queue/src/upkeep/clean-up/idle-keys.sql';
 import type { NamedSql } from '../../../libs/queue/src/database/connections/named-sql';
 import { cancelSql, purge, retrySql } from '../../../libs/operations/src/changing/immediate/one-delivery';
 import { showSql, wasAbandonedSql } from '../../../libs/operations/src/reading/list/delivery-detail';
@@ -61,19 +77,19 @@ it('never scans a table: each statement of operators and clean-up uses an index'
     show: [showSql, [id]],
     'was abandoned': [wasAbandonedSql, [id]],
     purge: [(schema) => purge(schema).plain.text, [null, 'mail', ['{"accountId": 4711}']]],
-    'delete succeeded': [cleanUp.deleteEndedSql, ['mail', 'succeeded', 7 * 86_400_000, 1_000, null]],
-    'delete failed': [cleanUp.deleteEndedSql, ['mail', 'failed', month, 1_000, null]],
-    'delete cancelled': [cleanUp.deleteEndedSql, ['mail', 'cancelled', month, 1_000, null]],
-    'lock failures': [cleanUp.lockFailuresSql, ['mail', month, 0, '00000000-0000-0000-0000-000000000000', 1_000]],
-    'lock orderings': [cleanUp.lockOrderingsSql, ['mail', keys]],
-    'count waiting': [cleanUp.countWaitingSql, ['mail', ids, keys, ordinals, 10_000]],
-    abandon: [cleanUp.abandonSql, ['mail', ids, keys, ordinals, ids.map(() => 20), ids.map(() => uuid)]],
-    'unreferenced events': [cleanUp.deleteUnreferencedEventsSql, [month, 1_000, null]],
-    'idle events': [cleanUp.deleteIdleEventsSql, [month, 1_000, null]],
-    'audit events': [cleanUp.deleteAuditEventsSql, [400 * 86_400_000, 1_000, null]],
-    'page of orderings': [cleanUp.pageOfOrderingsSql, ['mail', 'key', 1_000, 86_400_000]],
-    'idle orderings': [cleanUp.lockIdleOrderingsSql, ['mail', keys, 86_400_000]],
-    'delete orderings': [cleanUp.deleteOrderingsSql, ['mail', keys]],
+    'delete succeeded': [deleteEndedSql, ['mail', 'succeeded', 7 * 86_400_000, 1_000, null]],
+    'delete failed': [deleteEndedSql, ['mail', 'failed', month, 1_000, null]],
+    'delete cancelled': [deleteEndedSql, ['mail', 'cancelled', month, 1_000, null]],
+    'lock failures': [lockFailuresSql, ['mail', month, 0, '00000000-0000-0000-0000-000000000000', 1_000]],
+    'lock orderings': [lockOrderingsSql, ['mail', keys]],
+    'count waiting': [countWaitingSql, ['mail', ids, keys, ordinals, 10_000]],
+    abandon: [abandonSql, ['mail', ids, keys, ordinals, ids.map(() => 20), ids.map(() => uuid)]],
+    'unreferenced events': [deleteUnreferencedEventsSql, [month, 1_000, null]],
+    'idle events': [deleteIdleEventsSql, [month, 1_000, null]],
+    'audit events': [deleteAuditEventsSql, [400 * 86_400_000, 1_000, null]],
+    'page of orderings': [pageOfOrderingsSql, ['mail', 'key', 1_000, 86_400_000]],
+    'idle orderings': [lockIdleOrderingsSql, ['mail', keys, 86_400_000]],
+    'delete orderings': [deleteOrderingsSql, ['mail', keys]],
   };
   const scans: string[] = [];
   // As on the connections of workers and operators. With this setting, a sequential scan means that no index can be used.

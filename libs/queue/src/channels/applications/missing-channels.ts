@@ -1,6 +1,7 @@
 import { outboxPrefix, webhooksChannel } from '../../core/built-in-channels/webhook-rows';
 import { handlerChannels } from '../../core/delivery/handler-rows';
 import type { MismatchFacts, ReportedProcess } from './mismatches.sql';
+import { describeRecorder, epochSecondsToDate, type Mismatch, quoteName } from './mismatch';
 
 /** A channel class that a live process sends, and that an application lacks whose events cause no delivery. */
 export interface MissingChannel {
@@ -58,3 +59,16 @@ export function findMissingChannels(facts: MismatchFacts, overlapSeconds: number
     });
   });
 }
+
+/** Builds the mismatch for a channel class that misses events. */
+export const describeMissingChannel = ({ channel, home, recorder, type, since }: MissingChannel): Mismatch => ({
+  kind: 'missed_events',
+  key: `channel:${channel} ${recorder}`,
+  problem: `Channel ${quoteName(channel)} of ${quoteName(home)} does not get the events ${quoteName(type)} that ${describeRecorder(home, recorder)}`,
+  action:
+    "Import its module where the events are recorded, with run: [] if that process shouldn't send. Then record the " +
+    "missed events again, because a channel can't be replayed. If they aren't meant for this channel, nothing takes " +
+    'them, so give them a handler or stop recording them.',
+  since: epochSecondsToDate(since),
+  channel,
+});

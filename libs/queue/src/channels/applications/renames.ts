@@ -1,5 +1,6 @@
 import { inboxSenderOf, preparedOf } from '../../core/delivery/handler-rows';
 import type { HandlerDestination, MismatchFacts } from './mismatches.sql';
+import { epochSecondsToDate, type Mismatch, quoteName } from './mismatch';
 
 /** A handler that seems to have been renamed, and whose old name still has a subscription or pending deliveries. */
 export interface Rename {
@@ -30,7 +31,7 @@ interface HandlerLifetime extends HandlerDestination {
 
 /**
  * Finds handlers that seem to have been renamed: names that follow each other for the same event within an application,
- * and that no process had together.
+ * and that no process had together. A rename shows until a day after the last process with the old name has stopped.
  *
  * @param overlapSeconds how long old and new processes may run side by side, in seconds
  */
@@ -101,4 +102,38 @@ function groupLifetimesBySource({ now, processes, builds }: MismatchFacts): Hand
     }
   }
   return [...groups.values()].map((group) => [...group.values()]);
+}
+
+/** Builds the mismatch for a handler that seems to have been renamed, with advice on keeping either name. */
+export function describeRename({
+  application,
+  channel,
+  oldName,
+  successors,
+  isSubscribed,
+  isUndone,
+  since,
+}: Rename): Mismatch {
+  const quotedOldName = quoteName(oldName);
+  const quotedNewNames = successors.map(quoteName).join(' or ');
+  const retireAdvice =
+    `${isSubscribed ? `run "npx nest-deliveries unsubscribe ${oldName}" and ` : ''}cancel its deliveries. ` +
+    `That drops the work that only ${quotedOldName} has, such as reminders, so check what waits first.`;
+  const repeatWarning = isSubscribed
+    ? `If ${quotedOldName} returns, it repeats every event that ${quotedNewNames} has handled meanwhile. `
+    : '';
+  return {
+    kind: 'renamed_handler',
+    key: `renamed:${channel} ${oldName}`,
+    problem:
+      `Handler ${quotedNewNames} seems to replace ${quotedOldName} in ${quoteName(application)}. Each name is a separate handler: ` +
+      `waiting deliveries stay with ${quotedOldName}${isSubscribed ? ', and both get every event, even while one is stopped' : ''}.`,
+    action: isUndone
+      ? `Keep ${quotedNewNames}, which is the earlier name. To retire ${quotedOldName}, ${retireAdvice}`
+      : `${repeatWarning}To go back to ${quotedOldName} safely, follow docs/handlers/several-applications.md#undo-a-rename. If ${quotedOldName} is meant to end, ${retireAdvice}`,
+    since: epochSecondsToDate(since),
+    channel,
+    handler: oldName,
+    successors,
+  };
 }

@@ -1,5 +1,3 @@
-// A command keeps everything at least as long as the application has reported (`retentions.ts`), because it may lack
-// the application's options.
 import { Injectable } from '@nestjs/common';
 import { endings, manual, type Retention } from '../../core/options/retention';
 import { WorkerDatabase } from '../../database/connections/worker-database';

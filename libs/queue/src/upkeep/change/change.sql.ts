@@ -1,5 +1,10 @@
-// The queue has the statement for each change (`change.sql`). This library chooses the rows and the audit entry. A
-// change of one delivery waits for its lock, and may send it before its `notBefore`; a change of many does neither.
+// The SQL that cancels deliveries, retries them, or sends them now. `libs/operations` builds its statements from it:
+//
+//   WITH locked AS (…), <change> SELECT … FROM changed
+//
+// The caller defines `locked`, the locked rows with `lockedColumns`, for example with `lockByIds`. So it chooses the
+// rows, whether it waits for their locks, and the audit entry. Each change is a list of common table expressions that
+// acts on `locked`, and defines `changed` with the columns that `fromLockedSql` returns.
 import { interruptedAttemptStart } from '../../core/delivery/claim-token';
 import { byId, unfinished } from '../../core/delivery/row';
 import { endHolds } from '../../channels/pause/lane-holds.sql';
@@ -7,14 +12,28 @@ import { plannedAt } from './send-now.sql';
 import { dedupeKeyTakenBySql, isLatestOnly, isReplacedTickSql } from '../../core/delivery/handler-rows';
 import { replaceOlderSql } from '../../channels/order/latest-only.sql';
 
-/*
- * Each change is a list of common table expressions. It acts on `locked`, the locked rows with {@link lockedColumns},
- * and defines `changed`. The caller chooses the rows, whether it waits for their locks, and the audit entry.
- */
-
 /** The columns of the delivery `d` that a cancel, a retry or a "send now" needs from the rows in `locked`. */
 export const lockedColumns =
   'd.id, d.channel, d.ordering_key, d.status, d.claim_token, d.lease_expires_at, d.due_at, d.attempts';
+
+/**
+ * The common table expression `locked`, which locks the deliveries with these ids. Rows are locked in the order of
+ * their ids, and looked up one by one: with poor statistics, a join of 500 ids compares each with the whole table,
+ * which takes 4 s.
+ *
+ * @param where a condition on `d` that no index but the primary key matches
+ */
+export const lockByIds = (
+  schema: string,
+  ids: string,
+  where: string,
+  skip: 'SKIP LOCKED' | '' = '',
+): string => `locked AS MATERIALIZED (
+  SELECT d.*
+    FROM (SELECT id FROM unnest(${ids}) AS a (id) ORDER BY id) asked
+   CROSS JOIN LATERAL (
+     SELECT ${lockedColumns} FROM ${schema}.deliveries d WHERE d.id = asked.id AND ${where} FOR UPDATE ${skip}) d
+)`;
 
 /** The end of an UPDATE of deliveries: it limits the update to the rows in `locked`, and returns what has changed. */
 const fromLockedSql = `FROM locked WHERE ${byId('d', 'locked.id')}
@@ -153,23 +172,4 @@ const endLaneHoldsSql = (schema: string): string => `lane AS MATERIALIZED (
      FOR UPDATE
 ), freed AS (
   ${endHolds(schema, 'l.channel = lane.channel AND l.lane = lane.lane', 'FROM lane')}
-)`;
-
-/**
- * The common table expression `locked`, which locks the deliveries with these ids. Rows are locked in the order of
- * their ids, and looked up one by one: with poor statistics, a join of 500 ids compares each with the whole table,
- * which takes 4 s.
- *
- * @param where a condition on `d` that no index but the primary key matches
- */
-export const lockByIds = (
-  schema: string,
-  ids: string,
-  where: string,
-  skip: 'SKIP LOCKED' | '' = '',
-): string => `locked AS MATERIALIZED (
-  SELECT d.*
-    FROM (SELECT id FROM unnest(${ids}) AS a (id) ORDER BY id) asked
-   CROSS JOIN LATERAL (
-     SELECT ${lockedColumns} FROM ${schema}.deliveries d WHERE d.id = asked.id AND ${where} FOR UPDATE ${skip}) d
 )`;

@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap, type Type } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
-import { dayMs } from '../../../../utils/src';
 import { ProcessReports } from '../../channels/applications/process-reports';
 import { Retentions } from '../../channels/applications/retentions';
 import { ChannelRegistry } from '../../channels/registry/channel-registry';
@@ -12,47 +11,30 @@ import { WorkerDatabase, type WorkerStatement } from '../../database/connections
 import { handlerChannels, incomingOf } from '../../core/delivery/handler-rows';
 import type { Retention } from '../../core/options/retention';
 import { Loop } from '../../core/process/loop';
-import { restoreLanesSql } from '../../channels/pause/parking.sql';
 import { Queue } from '../../database/queue';
-import type { SqlRunner } from '../../database/connections/named-sql';
+import { cleanUpSteps, type ChannelRetention } from './retention';
+import { addToTally, type CleanUpReport, type CleanUpTally, emptyTally, cleanUpInWords } from './tally';
+import { tenantRightsSql } from './tenant-rates.sql';
 import {
-  addToTally,
-  auditRetentionMs,
-  type CleanUpReport,
-  type CleanUpStep,
-  cleanUpSteps,
-  type CleanUpTally,
-  emptyTally,
-  cleanUpInWords,
-  type ChannelRetention,
-} from './retention';
-import {
-  deleteAuditEventsSql,
-  deleteEndedOfHandlersSql,
-  deleteEndedSql,
-  deleteHistorySql,
-  deleteIdleEventsSql,
-  deleteIdleTenantsSql,
-  deleteStaleEntriesSql,
-  deleteUnreferencedEventsSql,
-  emptyPurgedEventsSql,
-  tenantRightsSql,
-} from './clean-up.sql';
+  type Batch,
+  batchForStep,
+  batchSize,
+  eventBatches,
+  historyBatch,
+  idleTenantsBatch,
+  restoreLanesBatch,
+  staleEntriesBatch,
+} from './batches';
 import { EventRetention } from './event-retention';
 import { channelsToClean, type HandlerRetentionRow, handlerRetentionSql } from './handler-retention';
 import { IdleKeys } from './idle-keys';
-import { type AbandonCursor, KeyAbandoner } from './key-abandoner';
 
-/** Maximum number of rows that one transaction deletes, which takes about 50 ms. */
-const batchSize = 1_000;
 /** The pause between two clean-up transactions, so that workers and replication can keep up. */
 const batchPauseMs = 50;
 /** The timeout of each clean-up statement. It is long enough to abandon a key with a million deliveries. */
 const statementTimeoutMs = 300_000;
 /** The longest delay between the start of the process and its first clean-up pass. */
 const maxFirstPassDelayMs = 30_000;
-/** How long a stale entry of a waitlist stays after it was due. Workers find the lists that have stalled by these. */
-const staleEntryRetentionMs = dayMs;
 
 /**
  * Runs one batch of clean-up work in the transaction of `run`, and returns whether there may be more to do.
@@ -60,15 +42,6 @@ const staleEntryRetentionMs = dayMs;
  * @internal
  */
 export type CleanUpBatch = (run: WorkerStatement) => Promise<boolean>;
-
-/** A {@link CleanUpBatch} that can also run statements with named parameters. */
-type Batch = (run: SqlRunner) => Promise<boolean>;
-
-/** Deletes the rates of tenants that have had no attempt for a day. */
-const deleteIdleTenants: Batch = async (run) => {
-  const deleted: CountRow[] = await run(deleteIdleTenantsSql, { limit: batchSize });
-  return onlyRow(deleted).count === batchSize;
-};
 
 /**
  * Deletes data past its retention. It runs on every replica, but only one works at a time. A pass is a series of short
@@ -83,8 +56,6 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   private readonly shutdownAbort = new AbortController();
   /** The statement that tries to take the advisory lock, which lets only one process clean up at a time. */
   private readonly tryLockSql: string;
-  /** Abandons the ordering keys whose first delivery failed too long ago. */
-  private readonly abandoner: KeyAbandoner;
   /** Finds out how long events are kept, across all applications on the schema. */
   private readonly eventRetention: EventRetention;
   /** Deletes the rows of ordering keys that are no longer used. */
@@ -109,7 +80,6 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     const { options } = queue;
     this.tryLockSql = `SELECT pg_try_advisory_xact_lock(
       hashtextextended('nest-deliveries clean-up of ${options.schema}', 0)) AS alone`;
-    this.abandoner = new KeyAbandoner();
     this.eventRetention = new EventRetention(queue);
     this.idleKeys = new IdleKeys(batchSize);
   }
@@ -201,8 +171,14 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   private async runAllBatches(tally: CleanUpTally, signal: AbortSignal | undefined): Promise<boolean> {
     // The retention of a process outside production may be shorter than that of production.
     if (this.loop.isStopped || this.queue.environment.isBarred) return false;
-    const steps = cleanUpSteps(await this.readChannelRetentions()).map((step) => this.batchForStep(step, tally));
-    const builtInBatches = [...steps, ...this.eventBatches(tally), this.deleteHistory, this.restoreLanes];
+    const { schema } = this.queue;
+    const steps = cleanUpSteps(await this.readChannelRetentions()).map((step) => batchForStep(step, tally));
+    const builtInBatches = [
+      ...steps,
+      ...eventBatches(schema, this.eventRetention, tally),
+      historyBatch(schema),
+      restoreLanesBatch(schema),
+    ];
     for (const batch of [...builtInBatches, ...(await this.tenantBatches()), ...this.addedBatches]) {
       if (!(await this.repeatUntilDone(batch, signal))) return false;
     }
@@ -254,70 +230,6 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     );
   }
 
-  /** Returns the batch that carries out a step: it deletes deliveries or abandons keys, and counts them in `tally`. */
-  private batchForStep(step: CleanUpStep, tally: CleanUpTally): Batch {
-    const { channel, after, handlers } = step;
-    if (step.do === 'delete') {
-      const sql = handlers ? deleteEndedOfHandlersSql : deleteEndedSql;
-      return oldestFirst(async (run, cursor) => {
-        const values = {
-          channel,
-          status: step.ending,
-          retentionMs: after,
-          limit: batchSize,
-          cursor,
-          handlerNames: handlers?.[0],
-          isAmong: handlers?.[1],
-        };
-        const deleted = onlyRow<DeletedBatch>(await run(sql, values));
-        tally.deleted[step.ending] += deleted.count;
-        return nextCursor(deleted);
-      });
-    }
-    let from: AbandonCursor | undefined;
-    return async (run) => {
-      const { keys, cancelled, next } = await this.abandoner.abandon(run, step, from);
-      tally.abandoned.keys += keys;
-      tally.abandoned.cancelled += cancelled;
-      from = next;
-      return next !== undefined;
-    };
-  }
-
-  /** Returns the batches that empty purged events and delete old ones, in the order in which they must run. */
-  private eventBatches(tally: CleanUpTally): Batch[] {
-    const { schema } = this.queue;
-    let eventRetention = Infinity;
-    return [
-      async (run) => {
-        const emptied = onlyRow(await run<CountRow>(emptyPurgedEventsSql(schema), [batchSize]));
-        return emptied.count === batchSize;
-      },
-      oldestFirst(async (run, cursor) => {
-        eventRetention = await this.eventRetention.read(run);
-        if (eventRetention === Infinity) return null;
-        const values = { retentionMs: eventRetention, limit: batchSize, cursor };
-        const deleted = onlyRow<DeletedBatch>(await run(deleteUnreferencedEventsSql, values));
-        tally.events += deleted.count;
-        // Some of the checked events stay, so the count doesn't show whether the batch was full.
-        return deleted.last;
-      }),
-      oldestFirst(async (run, cursor) => {
-        if (eventRetention === Infinity) return null;
-        const values = { retentionMs: eventRetention, limit: batchSize, cursor };
-        const deleted = onlyRow<DeletedBatch>(await run(deleteIdleEventsSql, values));
-        tally.events += deleted.count;
-        return nextCursor(deleted);
-      }),
-      oldestFirst(async (run, cursor) => {
-        const values = { retentionMs: auditRetentionMs, limit: batchSize, cursor };
-        const deleted = onlyRow<DeletedBatch>(await run(deleteAuditEventsSql, values));
-        tally.auditEvents += deleted.count;
-        return nextCursor(deleted);
-      }),
-    ];
-  }
-
   /**
    * Returns the batches that delete the old rows of `perSecondPerTenant`, as far as the role may. They don't depend on
    * that option, because its rows outlast it.
@@ -330,24 +242,8 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
       { mayRepeat: true },
     );
     const mayClean = onlyRow(rows);
-    const deleteStaleEntries = oldestFirst(async (run, cursor) => {
-      const values = { retentionMs: staleEntryRetentionMs, limit: batchSize, cursor };
-      return nextCursor(onlyRow<DeletedBatch>(await run(deleteStaleEntriesSql, values)));
-    });
-    return [...(mayClean.rates ? [deleteIdleTenants] : []), ...(mayClean.waitlists ? [deleteStaleEntries] : [])];
+    return [...(mayClean.rates ? [idleTenantsBatch()] : []), ...(mayClean.waitlists ? [staleEntriesBatch()] : [])];
   }
-
-  /** Deletes a batch of old counts, outages, receivers, operations and streaks of failures. */
-  private readonly deleteHistory: Batch = async (run) => {
-    const deleted = onlyRow(await run<CountRow>(deleteHistorySql(this.queue.schema), [batchSize, auditRetentionMs]));
-    return deleted.count === batchSize;
-  };
-
-  /** Inserts the missing rows of lanes that have parked deliveries, so that workers find those again. */
-  private readonly restoreLanes: Batch = async (run) => {
-    await run(restoreLanesSql(this.queue.schema));
-    return false;
-  };
 
   /** Logs a failed pass, unless an outage has caused it. */
   private logFailure(error: unknown): void {
@@ -355,32 +251,4 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     if (isOutage(error)) return;
     this.logger.error(`Clean-up failed (${codeOf(error)}). It will be retried at the next interval.`);
   }
-}
-
-/** The result of a clean-up statement: the number of rows that it has changed. */
-interface CountRow {
-  readonly count: number;
-}
-
-/** The result of a statement that deletes the oldest rows first. */
-interface DeletedBatch extends CountRow {
-  /** The latest time among the rows of the batch, or null if it had none. */
-  readonly last: Date | null;
-}
-
-/** Returns the cursor for the next batch, or null if this batch was not full and so nothing is left. */
-const nextCursor = ({ count, last }: DeletedBatch): Date | null => (count === batchSize ? last : null);
-
-/**
- * Builds a batch that deletes the oldest rows first, and continues at the time where its previous run ended. Create it
- * anew for each pass, because a late commit can add an older row.
- *
- * @param deleteFrom returns the cursor for the next batch, or null if nothing is left
- */
-function oldestFirst(deleteFrom: (run: SqlRunner, cursor: Date | null) => Promise<Date | null>): Batch {
-  let cursor: Date | null = null;
-  return async (run) => {
-    cursor = await deleteFrom(run, cursor);
-    return cursor !== null;
-  };
 }

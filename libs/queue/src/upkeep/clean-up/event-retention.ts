@@ -4,7 +4,7 @@ import type { SqlRunner } from '../../database/connections/named-sql';
 
 /**
  * Finds out how long events are kept. All applications on a schema share its events, so the longest `retention.events`
- * applies to all.
+ * applies to all: any application can add a handler and replay any type.
  */
 export class EventRetention {
   private readonly logger = new DeliveriesLogger();

@@ -1,11 +1,14 @@
-// The timer's passes skip the walk through all ordering keys for 20 ms per key, and for six hours at most. A key's row
-// stays for a day, so each replica would otherwise read it 144 times. `runOnce()` always walks.
-import { hourMs } from '../../../../utils/src';
+import { dayMs, hourMs } from '../../../../utils/src';
 import { onlyRow } from '../../database/connections/only-row';
 import type { SqlRunner } from '../../database/connections/named-sql';
-import { deleteOrderingsSql, lockIdleOrderingsSql, pageOfOrderingsSql } from './clean-up.sql';
-import { type CleanUpTally, orderingKeyIdleMs } from './retention';
+import { deleteOrderingsSql, lockIdleOrderingsSql, pageOfOrderingsSql } from './idle-keys.sql';
+import type { CleanUpTally } from './tally';
 
+/**
+ * How long an ordering key must be unused before its row is deleted, in ms. If the key is used again, its ordinals
+ * start at the clock. They stay unique unless the clock was set back by more than this.
+ */
+const orderingKeyIdleMs = dayMs;
 /**
  * How much each remaining ordering key delays the next walk through all keys. With the default interval of ten minutes,
  * passes begin to skip the walk at about 30,000 keys.
@@ -34,7 +37,7 @@ const initialProgress: WalkProgress = { channel: '', key: '', keptKeys: 0 };
 /**
  * Deletes the rows of ordering keys that are no longer used. No index finds them, so it walks through all keys. The
  * next walk is due after a pause that grows with their number. Otherwise, each pass would read every key of the last
- * day.
+ * day. `DeliveryCleaner.runOnce` always walks.
  */
 export class IdleKeys {
   /** The position of the current walk through the keys. After a pass that ended early, the next one continues here. */

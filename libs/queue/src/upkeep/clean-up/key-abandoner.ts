@@ -1,7 +1,7 @@
 import { v7 as uuidv7 } from 'uuid';
 import { onlyRow } from '../../database/connections/only-row';
 import type { SqlRunner } from '../../database/connections/named-sql';
-import { abandonSql, countWaitingSql, lockFailuresSql, lockHandlerFailuresSql, lockOrderingsSql } from './clean-up.sql';
+import { abandonSql, countWaitingSql, lockFailuresSql, lockHandlerFailuresSql, lockOrderingsSql } from './abandon.sql';
 import type { CleanUpStep } from './retention';
 
 /** The result of one transaction that abandons ordering keys. */
@@ -48,18 +48,18 @@ export class KeyAbandoner {
   /** Abandons one batch of a channel's keys in the transaction of `run`, starting after the cursor `from`. */
   async abandon(
     run: SqlRunner,
-    { channel, after, handlers }: CleanUpStep,
+    { channel, retentionMs, handlers }: CleanUpStep,
     from = initialCursor,
   ): Promise<AbandonResult> {
     const lockSql = handlers ? lockHandlerFailuresSql : lockFailuresSql;
     const lockValues = {
       channel,
-      retentionMs: after,
+      retentionMs,
       lastFailedUs: from.failedAt,
       lastId: from.id,
       limit: maxKeysPerTransaction,
-      handlerNames: handlers?.[0],
-      isAmong: handlers?.[1],
+      handlerNames: handlers?.handlerNames,
+      isAmong: handlers?.isAmong,
     };
     const expiredFailures: BlockingFailure[] = await run(lockSql, lockValues);
     const lockedFailures = await this.lockKeys(run, channel, expiredFailures);

@@ -1,8 +1,10 @@
+// The SQL of a purge, which deletes the deliveries to a person, and empties the events that may be about that person.
+// `libs/operations` chooses the deliveries. `incoming/purges.sql.ts` applies a purge to those that are prepared later.
 import { GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
 import { isLatestOnly } from '../../core/delivery/handler-rows';
 import { replaceOlderSql } from '../../channels/order/latest-only.sql';
 import { NamedSql } from '../../database/connections/named-sql';
-import { emptyEventsSql, purgeMark } from './clean-up.sql';
+import { emptyEventsSql, purgeMark } from './events.sql';
 
 /**
  * Common table expressions that empty the events of the purged deliveries in `erased`, since the events may be about

@@ -1,4 +1,4 @@
-import { purgeMark } from '../clean-up/clean-up.sql';
+import { purgeMark } from '../clean-up/events.sql';
 import { incomingOfSql } from '../../core/delivery/handler-rows';
 import { insertIncomingSql } from '../../core/delivery/incoming.sql';
 import { NamedSql } from '../../database/connections/named-sql';

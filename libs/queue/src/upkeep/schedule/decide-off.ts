@@ -26,7 +26,7 @@
 // A tick that is too old sets `skipped_at`. `skipped-ticks` clears it after a success. A failed delivery would show it
 // too, but would block an `orderingKey`.
 import { hourMs, secondMs } from '../../../../utils/src';
-import { deploymentOverlapSeconds } from '../../channels/applications/mismatches';
+import { deploymentOverlapSeconds } from '../../channels/applications/mismatch';
 import type { OffBy } from '../../channels/registry/known-handlers';
 import type { Peer, StoredCursor } from './schedule-rows';
 
