@@ -60,7 +60,7 @@ module.exports = {
     'libs/queue/src/recording/{record,lease,rows}/*.ts',
     'libs/email/src/queue/insert-email.sql.ts',
     'libs/queue/src/workers/{claim,settle}/*.ts',
-    'libs/queue/src/database/wake-up/{commit-watch,pg-commits}.ts',
+    'libs/queue/src/database/wake-up/{commit-reporter,commit-watch,pg-commits}.ts',
     'libs/outbound-http/src/address-policy/*.ts',
   ],
   coverageReporters: ['json'],

@@ -324,7 +324,12 @@ export const mutants = [
     rule: 'A recorded lease is confirmed if the client hides its connection',
     file: 'libs/queue/src/recording/lease/recorded-leases.ts',
     test: 'test/handlers/leases/commits.slow.spec.ts',
-    changes: [['this.onTransactionEnd(leased, false);', 'this.onTransactionEnd(leased, true);']],
+    changes: [
+      [
+        'this.onTransactionEnd(leased, { isCommitCertain: false });',
+        'this.onTransactionEnd(leased, { isCommitCertain: true });',
+      ],
+    ],
   },
   {
     rule: 'A recorded lease is not given to what a purge can find',

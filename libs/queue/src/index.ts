@@ -177,13 +177,8 @@ export { currentTraceparent, nameHandlerInSpan } from './core/process/tracing';
 export { BatchLoader } from './database/connections/batch-loader';
 export { citusObstacle, warnOfCitus } from './database/connections/citus-check';
 export { wakeUpTimeMsOf } from './database/connections/connect-timeout';
-export {
-  codeOf,
-  guardHostConnections,
-  isMissingRight,
-  isOutage,
-  isUnreachable,
-} from './database/connections/connection-errors';
+export { codeOf, isMissingRight, isOutage, isUnreachable } from './database/connections/connection-errors';
+export { guardHostConnections } from './database/connections/error-listeners';
 export { refusalOf } from './database/connections/connection-refusals';
 export { queryParameters, resolveWithPg } from './database/connections/connection-url';
 export { isBeingRestored, isCopy, isSubscribed, readSystemIdentifier } from './database/connections/copies.sql';

@@ -162,7 +162,8 @@ const membersByOwner: Record<string, readonly string[]> = {
     'getUnitOfWork',
   ],
   'database/clients/packages/nestjs-cls.ts': ['setTxInstance'],
-  'database/clients/packages/typeorm-transactional.ts': ['@transactional/data-source', 'getTransactionalContext'],
+  'database/clients/packages/typeorm-transactional.ts': ['@transactional/data-source'],
+  'database/clients/packages/typeorm-transactional-storage.ts': ['getTransactionalContext'],
   'database/connections/pg-replies.ts': ['commandComplete'],
 };
 

@@ -1,6 +1,6 @@
 // The interface between the brokers' consumers and the inbox. It is here so that neither library imports the other.
 //
-// The inbox finds a consumer under a symbol (`message-source.ts`), so `Broker` promises nothing about it.
+// The inbox finds a consumer under the symbol `messageSourceKey`, so `Broker` promises nothing about it.
 
 /** The key under which a broker that is configured to consume exposes its {@link MessageSource}. */
 export const messageSourceKey = Symbol.for('nest-deliveries.message-source');

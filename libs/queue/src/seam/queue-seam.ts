@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { type Channel, ChannelRegistry, type OperatorHooks } from '../channels/registry/channel-registry';
-import type { ChannelHandler, DeliveryChannelOptions } from '../channels/registry/channel.decorator';
+import type { DeliveryChannelOptions } from '../channels/registry/channel.decorator';
 import type { CallerTransaction, Transaction } from '../database/transaction/caller-transaction';
 import { CallerTransactions } from '../database/transaction/caller-transactions';
 import type { FunctionCall } from '../database/transaction/entry-statements';
@@ -27,7 +27,7 @@ import { DeliveryWorkers } from '../workers/worker/delivery-workers';
 import type { Sql, SqlValues } from '../database/connections/named-sql';
 import { AttemptSeam } from './attempt-seam';
 import { LeftChannels } from './left-channels';
-import { type RuntimeHandler, RuntimeChannel } from './runtime-channel';
+import { RuntimeChannel, type RuntimeHandler, RuntimeHandlerAdapter } from './runtime-channel';
 
 /** Replaces the timeout of the workers' pool, because handlers take the driver's error for one of the application's. */
 class WorkerPoolTimeoutError extends Error {
@@ -258,30 +258,9 @@ export class QueueSeam {
     options: DeliveryChannelOptions,
     handler: RuntimeHandler<Payload, Recipient>,
   ): RuntimeChannel {
-    const sends = new RecordsNothing(handler);
-    const channel = this.registry.open(options, sends, handler.constructor.name);
+    const adapter = new RuntimeHandlerAdapter(handler);
+    const channel = this.registry.open(options, adapter, handler.constructor.name);
     this.workers.open(channel);
     return new RuntimeChannel(channel, this.registry, this.recorder, this.commits, this.workers);
-  }
-}
-
-/** Adapts the handler of a run-time channel to `ChannelHandler`. It creates no deliveries for recorded events. */
-class RecordsNothing implements ChannelHandler {
-  readonly onFailed: ChannelHandler['onFailed'];
-  readonly receiverNames: ChannelHandler['receiverNames'];
-  readonly forOperators: ChannelHandler['forOperators'];
-
-  constructor(private readonly handler: RuntimeHandler) {
-    this.onFailed = handler.onFailed?.bind(handler);
-    this.receiverNames = handler.receiverNames?.bind(handler);
-    this.forOperators = handler.forOperators;
-  }
-
-  deliveries(): [] {
-    return [];
-  }
-
-  send(...args: Parameters<ChannelHandler['send']>): ReturnType<ChannelHandler['send']> {
-    return this.handler.send(...args);
   }
 }

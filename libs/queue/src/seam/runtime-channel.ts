@@ -14,6 +14,27 @@ export type RuntimeHandler<Payload = unknown, Recipient = unknown> = Pick<
   'send' | 'onFailed' | 'receiverNames' | 'forOperators'
 >;
 
+/** Adapts the handler of a run-time channel to `ChannelHandler`. It creates no deliveries for recorded events. */
+export class RuntimeHandlerAdapter implements ChannelHandler {
+  readonly onFailed: ChannelHandler['onFailed'];
+  readonly receiverNames: ChannelHandler['receiverNames'];
+  readonly forOperators: ChannelHandler['forOperators'];
+
+  constructor(private readonly handler: RuntimeHandler) {
+    this.onFailed = handler.onFailed?.bind(handler);
+    this.receiverNames = handler.receiverNames?.bind(handler);
+    this.forOperators = handler.forOperators;
+  }
+
+  deliveries(): [] {
+    return [];
+  }
+
+  send(...args: Parameters<ChannelHandler['send']>): ReturnType<ChannelHandler['send']> {
+    return this.handler.send(...args);
+  }
+}
+
 /** A channel opened at run time in this process. */
 export class RuntimeChannel {
   /** The result of the first {@link close}, which later calls share. */

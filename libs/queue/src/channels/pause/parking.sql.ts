@@ -5,12 +5,19 @@
 // their tenants round-robin. There are few handlers, and a scan skips a held one in one step. Only "send now"
 // parks a handler's deliveries.
 //
+// `lane-row.sql.ts` explains the columns of a lane's row. All statements take the parameter `$channel`.
+//
 // A parked delivery always has a row in `delivery_lanes`, since workers find it only through that row. The row is
 // deleted when nothing is parked any more. The statement that finds this out may have started before another one that
 // parks deliveries has committed, so it also checks that the row has not changed since; see {@link lockDueLanesSql}.
 // Clean-up inserts rows again that were deleted by hand or with their channel; see {@link restoreLanesSql}.
 import { byId, laneConditions, unleased } from '../../core/delivery/row';
 import { holdOfLaneSql, lastUnparkSize } from './lane-row.sql';
+
+/** How many lanes one statement unparks. */
+const maxUnparkedLanes = 100;
+/** The slow start: a lane gets this many more unparked deliveries than twice its last number. */
+const slowStartIncrement = 5;
 
 /** The columns that identify one version of the lane's row `h`. */
 export const versionColumns = 'h.ctid AS position, h.xmin AS version';
@@ -117,14 +124,19 @@ const unparkCountSql = (schema: string): string => `
  *
  * Lanes are served round-robin: the next call begins with those that this one didn't reach.
  *
+ * - `first` has a row for each locked lane: the `tenant` and `due_at` of its first parked delivery, or null without one,
+ *   and in `most` how many of its deliveries should wait unparked.
+ * - `waiting` locks the deliveries to unpark, and `woken` unparks them.
+ * - `turned` moves the lanes to the end of the round, and `over` deletes those without parked deliveries.
+ *
  * $perLane number of unparked deliveries per lane · $most maximum number of deliveries
  *
  * @param startsSlowly false for handlers, whose tenants are only served round-robin once all are unparked
  */
 export const unparkSql = (schema: string, startsSlowly: boolean): string => `
-WITH ${lockDueLanesSql(schema, 'h.held_until <= now()', 100)}, first AS MATERIALIZED (
+WITH ${lockDueLanesSql(schema, 'h.held_until <= now()', maxUnparkedLanes)}, first AS MATERIALIZED (
   SELECT lane.lane, lane.position, d.tenant, d.due_at,
-         least($perLane::integer, 5 + 2 * lane.${lastUnparkSize}) AS most
+         least($perLane::integer, ${slowStartIncrement} + 2 * lane.${lastUnparkSize}) AS most
     FROM lane LEFT JOIN LATERAL (${firstParkedSql(schema, 'lane.lane', 'd.tenant, d.due_at')}) d ON true
 ), waiting AS MATERIALIZED (
   SELECT r.id, first.lane

@@ -1,3 +1,6 @@
+// Connects one process's requests to a receiver with the rate that all processes share in the database.
+// `learned-rate.ts` computes that rate. `refused-groups.ts` finds out whether it concerns only a few groups, such as
+// one mailbox. The requests of all other groups are then "bystanders", which pass the rate.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BatchLoader } from '../../database/connections/batch-loader';
 import type { NamedSql, SqlValues } from '../../database/connections/named-sql';
@@ -61,8 +64,12 @@ export interface RefusedRequest {
   readonly concernsRate: boolean;
 }
 
-/** A refused request, or the start of an accepted one by `performance.now()`. */
-type Answer = RefusedRequest | number;
+/** What a request adds to the next exchange with the database. With neither field, the exchange only reads the rate. */
+interface Answer {
+  /** When an accepted request began, by `performance.now()`. */
+  readonly acceptedStart?: number;
+  readonly refusal?: RefusedRequest;
+}
 
 /** A receiver's row, as {@link syncRateSql} and {@link storeRateSql} return it. */
 interface RateRow {
@@ -82,9 +89,9 @@ interface Reading {
 
 /** What one process knows about a receiver that has refused one of its requests. No method rejects. */
 export class ReceiverRate {
-  /** Tells the database the receiver's answers, one batch at a time. A request without an answer only reads. */
-  private readonly exchanges = new BatchLoader(async (answers: readonly (Answer | undefined)[]) => {
-    this.reading = await this.exchange(answers.filter((answer) => answer !== undefined)).catch(() => undefined);
+  /** Tells the database the receiver's answers, one batch at a time. */
+  private readonly exchanges = new BatchLoader(async (answers: readonly Answer[]) => {
+    this.reading = await this.exchange(answers).catch(() => undefined);
     if (this.isPaced()) this.pacedSince = Math.min(this.pacedSince, performance.now());
     return answers.map(() => undefined);
   });
@@ -121,7 +128,7 @@ export class ReceiverRate {
   async pace(groups: Groups): Promise<RequestPace | undefined> {
     await this.lastRefusal;
     const isOutdated = this.reading && performance.now() - this.reading.readAt > maxRateAgeMs;
-    if (isOutdated && this.knownPace) await this.exchanges.load(undefined);
+    if (isOutdated && this.knownPace) await this.exchanges.load({});
     const { knownPace, reading } = this;
     if (!knownPace || !reading) return undefined;
     if (this.groups.isBystander(groups)) return this.letBystanderPass(groups);
@@ -145,7 +152,7 @@ export class ReceiverRate {
 
   /** Reads how long ago the receiver accepted a request, as far as the processes that it has refused have seen. */
   async readMsSinceAccepted(): Promise<number> {
-    await this.exchanges.load(undefined);
+    await this.exchanges.load({});
     const { row } = this.reading ?? {};
     return row?.accepted_at ? row.now - row.accepted_at : Infinity;
   }
@@ -162,7 +169,7 @@ export class ReceiverRate {
     this.groups.accepted(groups, startedAt, isBystander);
     if (isBystander || startedAt < this.pacedSince) this.unpacedAnswers.add({ startedAt, isAccepted: true });
     if (isBystander) this.bystanderAcceptedAt = startedAt;
-    else if (this.isAcceptanceAwaited || isPaced) void this.exchanges.load(startedAt);
+    else if (this.isAcceptanceAwaited || isPaced) void this.exchanges.load({ acceptedStart: startedAt });
     this.isAcceptanceAwaited = false;
     this.refusalScore = Math.max(0, this.refusalScore - this.threshold.credit);
   }
@@ -190,7 +197,7 @@ export class ReceiverRate {
 
   /** Starts or cuts the rate, if a refusal calls for that. Resolves when the rate is stored. */
   slowDown(request: RefusedRequest): Promise<void> {
-    this.lastRefusal = this.exchanges.load(request.concernsRate ? request : undefined);
+    this.lastRefusal = this.exchanges.load(request.concernsRate ? { refusal: request } : {});
     return this.lastRefusal;
   }
 
@@ -229,8 +236,8 @@ export class ReceiverRate {
 
   /** Stores the acceptances among the answers, reads the rate, and stores what the refusals make of it. */
   private async exchange(answers: readonly Answer[]): Promise<Reading | undefined> {
-    const reading = await this.sync(answers.filter((answer) => typeof answer === 'number'));
-    const refusals = answers.filter((answer) => typeof answer !== 'number');
+    const reading = await this.sync(answers.flatMap(({ acceptedStart }) => acceptedStart ?? []));
+    const refusals = answers.flatMap(({ refusal }) => refusal ?? []);
     const next = reading && this.applyRefusals(reading, refusals);
     if (!reading || next === reading.learned) return reading;
     const values = { key: this.key, learned: JSON.stringify(next), previous: reading.row.learned };

@@ -1,7 +1,7 @@
 import { Injectable, type Type } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
 import { OptionPath, formatForError } from '../../../../options/src';
-import { channelSettings, requireLeaseOverTimeout, type ResolvedSettings } from '../../core/options/channel-settings';
+import { requireLeaseOverTimeout, type ResolvedSettings } from '../../core/options/channel-settings';
 import { handlersChannel } from '../../core/delivery/handler-rows';
 import { retry } from '../../core/delivery/outcome';
 import { ChannelDefinitionError, DeliveriesOptionsError, UnknownChannelError } from '../../core/errors';
@@ -13,6 +13,8 @@ import {
 } from '../../core/options/module-name';
 import { Queue } from '../../database/queue';
 import type { ResolvedOptions } from '../../core/options/resolved-options';
+import { type DecoratedClass, findChannelClass } from './channel-classes';
+import { requireNameAndMethods, resolveSettings } from './channel-definition';
 import type { ChannelDescriber } from './channel-describer';
 import { type DeclaredLane, serializeKnownWork, resolveLaneSettings } from './declared-lanes';
 import { EarlyEvents, isCreated, type ProviderWrapper } from './early-events';
@@ -350,7 +352,7 @@ export class ChannelRegistry {
     // The option `run` can't name a channel that is opened later. Such a channel only runs here if it sets `workers`
     // itself.
     const runsElsewhere = this.options.passive || (this.options.run !== undefined && workers === undefined);
-    return this.define(runsElsewhere ? { ...declared, workers: 0 } : declared, instance, className, true);
+    return this.define(runsElsewhere ? { ...declared, workers: 0 } : declared, instance, className, { opened: true });
   }
 
   /** Sets a channel's `workers` to 0, so that this process no longer counts as running it. */
@@ -387,12 +389,15 @@ export class ChannelRegistry {
 
   /** Registers the channel of a class that is decorated with `@DeliveryChannel`. */
   private addDecorated({ target, options }: DecoratedClass, instance: ChannelHandler): void {
-    this.byClass.set(target, this.define(options, instance, target.name, false));
+    this.byClass.set(target, this.define(options, instance, target.name, { opened: false }));
   }
 
   /** Registers a channel that a library has declared, with the settings of its lanes. */
   private addDeclared({ options, instance, lanes, onUnknown }: ChannelDeclaration): void {
-    const defined = this.define(options, instance, instance.constructor.name, false, lanes !== undefined);
+    const defined = this.define(options, instance, instance.constructor.name, {
+      opened: false,
+      renewsLease: lanes !== undefined,
+    });
     if (!lanes) {
       this.byClass.set(instance.constructor, defined);
       return;
@@ -406,66 +411,30 @@ export class ChannelRegistry {
     this.byClass.set(instance.constructor, channel);
   }
 
-  /** Validates a channel's name, methods and settings, and registers it by name. */
+  /**
+   * Validates a channel's name, methods and settings, and registers it by name.
+   *
+   * @param options.renewsLease whether long attempts renew their lease, so that it needn't outlast `sendTimeout`
+   */
   private define(
     declared: DeliveryChannelOptions,
     instance: ChannelHandler,
     className: string,
-    opened: boolean,
-    renewsLease = false,
+    { opened, renewsLease = false }: { readonly opened: boolean; readonly renewsLease?: boolean },
   ): Channel {
     const subject = `Channel class ${className}`;
     const { name, module: _home, ...settings } = declared;
-    if (typeof name !== 'string' || !/^[A-Za-z0-9._:-]{1,160}$/.test(name)) {
-      throw new ChannelDefinitionError(
-        `${subject}: name must be 1 to 160 of A-Z a-z 0-9 . _ : - and is stored with each delivery; got ${formatForError(name)}. Rename it.`,
-      );
-    }
-    for (const method of ['deliveries', 'send'] as const) {
-      if (typeof instance[method] === 'function') continue;
-      throw new ChannelDefinitionError(
-        `${subject} (channel "${name}") lacks the method ${method}(). Implement the interface ChannelHandler.`,
-      );
-    }
+    requireNameAndMethods(subject, name, instance);
     const other = this.byName.get(name);
     if (other) {
       throw new ChannelDefinitionError(
         `${className} and ${other.className} are both channels named "${name}". Rename one, because each would send the deliveries of the other.`,
       );
     }
-    const channel = { ...this.resolveSettings(subject, name, settings), name, instance, className, opened };
+    const channel = { ...resolveSettings(this.options, subject, name, settings), name, instance, className, opened };
     if (!renewsLease) requireLeaseOverTimeout(new OptionPath(subject, DeliveriesOptionsError), channel);
     this.byName.set(name, channel);
     return channel;
-  }
-
-  /**
-   * Merges the settings of a channel. The option `channels.<name>` overrides the declaration, which overrides the
-   * module's defaults.
-   */
-  private resolveSettings(
-    subject: string,
-    name: string,
-    declared: object,
-  ): ResolvedSettings & { readonly maxAge: number } {
-    const { channels, channelDefaults } = this.options;
-    const classPath = new OptionPath(subject, DeliveriesOptionsError);
-    const moduleOptionsPath = new OptionPath(
-      `DeliveriesModule: channels[${JSON.stringify(name)}]`,
-      DeliveriesOptionsError,
-    );
-    // `hasOwn`, because a channel may have the name of an inherited property, such as `constructor`.
-    const overrides = Object.hasOwn(channels, name) ? channels[name] : undefined;
-    const classSettings = channelSettings(classPath, declared, { ...channelDefaults, maxAge: undefined }, [
-      'name',
-      'module',
-    ]);
-    const settings =
-      overrides === undefined ? classSettings : channelSettings(moduleOptionsPath, overrides, classSettings);
-    const { maxAge } = settings;
-    if (maxAge !== undefined) return { ...settings, maxAge };
-    const rule = 'must be the time after which a delivery is no longer worth sending';
-    return classPath.at('maxAge').refuse(maxAge, rule, "Write, for example, maxAge: '1d'");
   }
 
   /** Throws a `DeliveriesOptionsError` if the option `run` or `channels` names a channel that doesn't exist. */
@@ -485,23 +454,4 @@ export class ChannelRegistry {
       `DeliveriesModule: ${option} names channel "${unknown}", which no class of this application declares. Known channels: ${known}. Correct the name.`,
     );
   }
-}
-
-/** A class with the options of its `@DeliveryChannel`. */
-interface DecoratedClass {
-  readonly target: Type;
-  readonly options: DeliveryChannelOptions;
-}
-
-/**
- * Returns the channel class of a provider: its own class, its token (`{ provide: TheChannel, useValue }`, as in a test
- * that replaces the channel), or the class of what a factory returned.
- */
-function findChannelClass({ metatype, token, instance }: ProviderWrapper): DecoratedClass | undefined {
-  const candidates: unknown[] = [metatype, token, (instance as object | null | undefined)?.constructor];
-  for (const target of candidates.filter((candidate): candidate is Type => typeof candidate === 'function')) {
-    const options = channelOptionsOf(target);
-    if (options !== undefined) return { target, options };
-  }
-  return undefined;
 }

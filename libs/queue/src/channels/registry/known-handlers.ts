@@ -211,23 +211,38 @@ export class KnownHandlers {
     for (const cache of caches) cache.clear();
     this.storedHandlers = stored;
     this.subscribedHandlers = stored.filter((candidate) => candidate.subscribed);
-    for (const { channel, destination, name, type, subscribed, settings } of stored) {
-      if (subscribed && type !== null) {
-        this.incomingByType.set(type, [
-          ...this.incomingFor(type),
-          { channel: incomingOf(channel), path: 'ordered', count: 1 },
-        ]);
-      }
-      if (!subscribed && type !== null && settings.subscribe === 'automatic' && !this.has(channel, name)) {
-        this.unsubscribedByType.set(type, [...this.unsubscribedElsewhere(type), `${channel} ${destination}`]);
-      }
-      if (this.mayRun(channel, name)) continue;
-      // The processes that run the handler may allow a greater age than the options of this one.
-      const localMaxAge = this.channels.get(channel)?.lanes?.get(name)?.maxAge ?? 0;
-      const ages = this.foreignMaxAges.get(channel) ?? new Map<string, number>();
-      ages.set(name, Math.max(settings.maxAge, localMaxAge, ages.get(name) ?? 0));
-      this.foreignMaxAges.set(channel, ages);
+    for (const handler of stored) {
+      this.indexByType(handler);
+      this.noteForeignMaxAge(handler);
     }
+    this.mergeKnownWork();
+  }
+
+  /** Lists a stored handler under its event type, if it has subscribed or may do so by itself. */
+  private indexByType({ channel, destination, name, type, subscribed, settings }: StoredHandler): void {
+    if (subscribed && type !== null) {
+      this.incomingByType.set(type, [
+        ...this.incomingFor(type),
+        { channel: incomingOf(channel), path: 'ordered', count: 1 },
+      ]);
+    }
+    if (!subscribed && type !== null && settings.subscribe === 'automatic' && !this.has(channel, name)) {
+      this.unsubscribedByType.set(type, [...this.unsubscribedElsewhere(type), `${channel} ${destination}`]);
+    }
+  }
+
+  /** Notes the `maxAge` of a stored handler that this process doesn't run. */
+  private noteForeignMaxAge({ channel, name, settings }: StoredHandler): void {
+    if (this.mayRun(channel, name)) return;
+    // The processes that run the handler may allow a greater age than the options of this one.
+    const localMaxAge = this.channels.get(channel)?.lanes?.get(name)?.maxAge ?? 0;
+    const ages = this.foreignMaxAges.get(channel) ?? new Map<string, number>();
+    ages.set(name, Math.max(settings.maxAge, localMaxAge, ages.get(name) ?? 0));
+    this.foreignMaxAges.set(channel, ages);
+  }
+
+  /** Computes {@link knownWorkOf} for each channel with handlers that this process doesn't run. */
+  private mergeKnownWork(): void {
     for (const [channel, ages] of this.foreignMaxAges) {
       const localWork = JSON.parse(this.channels.get(channel)?.knownWork ?? 'null') as KnownWork | null;
       if (!localWork) continue;

@@ -12,7 +12,8 @@ import { withTimeout } from '../../../../utils/src';
 import { inOwnContext } from '../../core/process/own-context';
 import { propertyOf } from '../../core/thrown/thrown';
 import { withoutNewTraces } from '../../core/process/tracing';
-import { codeOf, guardConnections, isConnectionLost } from './connection-errors';
+import { codeOf, isConnectionLost } from './connection-errors';
+import { guardConnections } from './error-listeners';
 import { destroySocket, OwnClient } from './own-client';
 
 /** How long a shutdown waits for connections to close. A frozen connection never closes. */

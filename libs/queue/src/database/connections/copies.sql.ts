@@ -1,6 +1,10 @@
 /*
  * SQL conditions that recognize a copy of a database. A restore ends no connection, so they are part of every claim: a
  * check before the claim would leave a gap. They use no column of the claim, and run once per statement.
+ *
+ * `i` is the only row of `database_identity`, which the caller selects. It stores what identified the original: the OIDs
+ * of that table and of its database, the cluster's `system_identifier`, and in `written_by` the id of the transaction
+ * that wrote the row.
  */
 
 import { isOutage } from './connection-errors';

@@ -1,22 +1,17 @@
 import type { OnApplicationShutdown } from '@nestjs/common';
 import type { PoolClient, PoolConfig, QueryConfig, QueryResult } from 'pg';
 import { defaultSchema } from '../../../../../migrations/deliveries/apply';
-import { DatabaseUnreachableError, RequestTimeoutError } from '../../core/errors';
-import { isError, propertyOf } from '../../core/thrown/thrown';
+import { propertyOf } from '../../core/thrown/thrown';
 import { type Sql, type SqlRunner, type SqlValues, toQuery } from './named-sql';
-import { isOfPasswordFunction, passwordProblemOf } from './missing-password';
-import { obstacleInWords } from './obstacles';
 import { localSettings, type Settings } from './session-settings';
-import { tlsProblemOf } from './tls-errors';
 import { textResults } from './type-parsers';
-import { codeOf, isOutage } from './connection-errors';
+import { isOutage } from './connection-errors';
 import { connectTimeoutMsOf, wakeUpTimeMsOf } from './connect-timeout';
 import { ConnectionPool } from './connection-pool';
+import { clientTimeoutMarginMs, explainFirstError, explainTimeout } from './explain-errors';
 
 /** The default `statement_timeout` of a read. */
 const readTimeoutMs = 3_000;
-/** How long after the server's timeout the client gives up. A frozen connection never reports the server's timeout. */
-const clientTimeoutMarginMs = 2_000;
 /** The lower bound of `idle_in_transaction_session_timeout`, the allowed pause between a transaction's statements. */
 const minIdleTimeoutMs = 5_000;
 
@@ -183,36 +178,4 @@ export class OwnDatabase implements OnApplicationShutdown {
       client.release(!isReusable);
     }
   }
-}
-
-/** The time limits of a statement: on the server, in the client, and for its connection. */
-interface TimeLimits {
-  readonly serverMs: number;
-  readonly queryMs: number | undefined;
-  readonly connectMs: number;
-}
-
-/** Explains an error of a transaction's first round trip, which may have had to open the connection. */
-function explainFirstError(error: unknown, limits: TimeLimits): unknown {
-  const password = passwordProblemOf(error);
-  // The application may catch the error of its password function by its class.
-  if (password && isOfPasswordFunction(error)) return error;
-  if (password) return new Error(obstacleInWords(password), { cause: error });
-  const tls = tlsProblemOf(error);
-  // The driver's message names no setting. The error keeps its class and its code.
-  if (tls && isError(error)) error.message = `${error.message}. ${obstacleInWords(tls)}`;
-  return explainTimeout(error, limits);
-}
-
-/** Replaces a timeout with an error that says what to do, and returns any other error as it is. */
-function explainTimeout(error: unknown, { serverMs, queryMs = clientTimeoutMarginMs, connectMs }: TimeLimits): unknown {
-  // 57014: query_canceled
-  if (codeOf(error) === '57014') return new RequestTimeoutError(serverMs, { cause: error });
-  // The driver's own timeouts have no code.
-  const isDriverTimeout =
-    isError(error) && propertyOf(error, 'code') === undefined && error.message.includes('timeout');
-  if (!isDriverTimeout) return error;
-  const waitedMs = error.message.startsWith('Query') ? queryMs : connectMs;
-  const message = `PostgreSQL did not respond within ${waitedMs / 1_000} s. Try again when it does.`;
-  return new DatabaseUnreachableError(message, { cause: error });
 }

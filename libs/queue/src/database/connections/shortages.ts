@@ -4,32 +4,42 @@ import type { Obstacle, Obstacles } from './obstacles';
 /** The SQLSTATE `too_many_connections`. */
 const tooManyConnectionsCode = '53300';
 
+/** The words for a lack of a resource. `problem` and `solved` continue a sentence that begins with "PostgreSQL". */
+type ShortageTexts = Readonly<Record<'problem' | 'action' | 'solved', string>>;
+
 /** The texts for each lack of a resource, by SQLSTATE: all of class 53 (insufficient resources) and `io_error`. */
-const shortageTexts: Readonly<Record<string, readonly [problem: string, action: string, solved: string] | undefined>> =
-  {
-    '53000': [
-      'lacks a resource, such as file handles',
-      'The log of PostgreSQL names it.',
-      'has enough resources again',
-    ],
-    '53100': ['cannot store data: its disk is full', 'Free some space, or enlarge the disk.', 'has disk space again'],
-    '53200': [
-      'is out of memory',
-      'The log of PostgreSQL says whether it needs more memory, or a higher max_locks_per_transaction.',
-      'has enough memory again',
-    ],
-    [tooManyConnectionsCode]: [
-      'has no free connection',
-      'Lower the pool sizes, raise max_connections, or use a pooler.',
-      'accepts connections again',
-    ],
-    '53400': [
-      'has reached a configured limit, such as temp_file_limit',
-      'The log of PostgreSQL names the setting to raise.',
-      'is within its limits again',
-    ],
-    '58030': ['cannot read or write its disk', 'Check the disk of the server.', 'can use its disk again'],
-  };
+const shortageTexts: Readonly<Record<string, ShortageTexts | undefined>> = {
+  '53000': {
+    problem: 'lacks a resource, such as file handles',
+    action: 'The log of PostgreSQL names it.',
+    solved: 'has enough resources again',
+  },
+  '53100': {
+    problem: 'cannot store data: its disk is full',
+    action: 'Free some space, or enlarge the disk.',
+    solved: 'has disk space again',
+  },
+  '53200': {
+    problem: 'is out of memory',
+    action: 'The log of PostgreSQL says whether it needs more memory, or a higher max_locks_per_transaction.',
+    solved: 'has enough memory again',
+  },
+  [tooManyConnectionsCode]: {
+    problem: 'has no free connection',
+    action: 'Lower the pool sizes, raise max_connections, or use a pooler.',
+    solved: 'accepts connections again',
+  },
+  '53400': {
+    problem: 'has reached a configured limit, such as temp_file_limit',
+    action: 'The log of PostgreSQL names the setting to raise.',
+    solved: 'is within its limits again',
+  },
+  '58030': {
+    problem: 'cannot read or write its disk',
+    action: 'Check the disk of the server.',
+    solved: 'can use its disk again',
+  },
+};
 
 /**
  * Explains an error with which PostgreSQL refuses work for lack of a resource. Undefined for other errors.
@@ -40,7 +50,7 @@ export function shortageOf(error: unknown): Obstacle | undefined {
   const code = codeOf(error);
   const texts = Object.hasOwn(shortageTexts, code) ? shortageTexts[code] : undefined;
   if (!texts) return undefined;
-  const [problem, action, solved] = texts;
+  const { problem, action, solved } = texts;
   return { problem: `PostgreSQL ${problem} (${code}).`, action, solved: `PostgreSQL ${solved}. Workers continue.` };
 }
 
@@ -121,7 +131,9 @@ export class Shortages {
     if (this.isEmpty) return;
     for (const [code, { refused, at }] of this.byCode) {
       if (sentAt <= at) continue;
-      if (code !== tooManyConnectionsCode && statement.startsWith('deliveries_settle')) refused.clear();
+      // A stored outcome stands in for the refused statements, but doesn't show that a new connection would open.
+      const hasStoredOutcome = statement.startsWith('deliveries_settle');
+      if (code !== tooManyConnectionsCode && hasStoredOutcome) refused.clear();
       refused.delete(statement);
       const requiredQuietMs = refused.size === 0 ? recoveryPeriodMs : refusalExpiryMs;
       if (sentAt - at < requiredQuietMs) continue;

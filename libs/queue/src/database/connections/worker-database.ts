@@ -4,19 +4,17 @@ import { defaultSchema } from '../../../../../migrations/deliveries/apply';
 import { DeliveriesLogger } from '../../../../options/src';
 import { Obstacles } from './obstacles';
 import { inOwnContext } from '../../core/process/own-context';
-import { codeOf, isOutage } from './connection-errors';
+import { isOutage } from './connection-errors';
 import { connectTimeoutMsOf } from './connect-timeout';
 import { ConnectionPool } from './connection-pool';
 import { extractUrlOptions } from './connection-url';
+import { directSessionConfig, isFromPooler } from './direct-sessions';
 import { type OutageCause, outageCauseOf } from './outage-causes';
 import { PooledStatements } from './pooled-statements';
-import { baseSettings, setConfig } from './session-settings';
 import { connectStatementName, Shortages } from './shortages';
-import { tlsProblemOf } from './tls-errors';
-import { propertyOf } from '../../core/thrown/thrown';
 import { type Sql, type SqlQuery, type SqlRunner, type SqlValues, toQuery } from './named-sql';
 import { textResults } from './type-parsers';
-import { transactionSettingsSql, workerSettings } from './worker-settings';
+import { transactionSettingsSql } from './worker-settings';
 
 /**
  * How long a worker waits for a statement by default. This is longer than any statement of a healthy worker takes, and
@@ -26,58 +24,6 @@ const queryTimeoutMs = 10_000;
 
 /** How long PostgreSQL may work on a statement, in ms: a little less than the worker waits for it. */
 const serverTimeoutMs = ({ query_timeout = queryTimeoutMs }: PoolConfig): number => Math.ceil(query_timeout * 0.9);
-
-/** The name of a setting that is sent as a startup option to detect poolers. It only reaches a direct session. */
-const directSessionSetting = 'deliveries.session';
-
-/**
- * Returns the options for a pool whose connections have the workers' settings, or fail if a pooler is in between.
- *
- * @param onReadOnly called for a read-only connection, because polls never fail on a standby, and find nothing if it
- *   lags
- */
-function directSessionConfig(config: PoolConfig, onReadOnly: (client: ClientBase) => void): PoolConfig {
-  const { options = process.env.PGOPTIONS ?? '', verify } = config;
-  const settings = {
-    ...baseSettings,
-    ...workerSettings,
-    default_transaction_isolation: 'read committed',
-    plan_cache_mode: 'force_generic_plan',
-    statement_timeout: String(serverTimeoutMs(config)),
-    idle_session_timeout: '0',
-  };
-  // Set after connecting, because options of `pg` such as `statement_timeout` and `onConnect` outweigh startup options.
-  const apply = `SELECT ${setConfig(settings, 'session')}, current_setting('transaction_read_only') AS read_only
-                  WHERE current_setting('${directSessionSetting}', true) = 'own'`;
-  return {
-    ...config,
-    options: `${options} -c ${directSessionSetting}=own`.trim(),
-    // Unlike `onConnect`, this hook exists in all supported versions of `pg`.
-    verify: (client, done) =>
-      client.query(apply, (error, result) => {
-        if (result?.rows[0]?.read_only === 'on') onReadOnly(client);
-        if (error) done(error);
-        else if (result.rows.length === 0) done(new SettingsLostError('The session settings were not applied.'));
-        else if (verify) verify(client, done);
-        else done();
-      }),
-  };
-}
-
-/** The session settings are missing, because a pooler ignored them (`ignore_startup_parameters` of PgBouncer). */
-class SettingsLostError extends Error {}
-
-/**
- * Whether an error is typical of a pooler. Poolers refuse session settings at startup (PgBouncer: 08P01, others: 0A000)
- * or ignore them. Prepared statements are missing when another connection serves the next transaction (26000), or exist
- * already (42P05). Neon's proxy uses XX000 for many errors, so only the message tells.
- */
-function isFromPooler(error: unknown): boolean {
-  if (error instanceof SettingsLostError) return true;
-  if (tlsProblemOf(error)) return false;
-  if (/startup (parameter|option)|command-line option/i.test(String(propertyOf(error, 'message')))) return true;
-  return ['08P01', '0A000', '26000', '42P05'].includes(codeOf(error));
-}
 
 /**
  * How long after the start of an outage successful statements don't end it. A server that stops or crashes ends its
@@ -117,7 +63,8 @@ export class WorkerDatabase implements OnApplicationShutdown {
     private readonly schema: string = defaultSchema,
   ) {
     this.shortages = new Shortages(obstacles);
-    this.pool = this.createPool(directSessionConfig(extractUrlOptions(config), (client) => this.pool.distrust(client)));
+    const onReadOnly = (client: ClientBase): void => this.pool.distrust(client);
+    this.pool = this.createPool(directSessionConfig(extractUrlOptions(config), serverTimeoutMs(config), onReadOnly));
   }
 
   /** Whether a connection is open, and there is no outage or shortage. Idle connections close between rare polls. */

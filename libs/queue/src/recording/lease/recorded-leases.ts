@@ -52,7 +52,7 @@ export class RecordedLeases {
   /** The slots of this process's handler workers, in which the leased deliveries run. */
   private slots!: HandlerSlots;
   /** Starts the leased deliveries after their commit. */
-  private starts!: LeaseStarter;
+  private starter!: LeaseStarter;
   /** Asks PostgreSQL whether leased events have committed, when their connection doesn't prove it. */
   private readonly confirmations: Confirmations;
   private readonly checks: SharedChecks;
@@ -77,7 +77,7 @@ export class RecordedLeases {
   /** Begins the warm-up, after which events are recorded with leases. Call it when the handlers' workers start. */
   open(slots: HandlerSlots): void {
     this.slots = slots;
-    this.starts = new LeaseStarter(slots, this.holds, (leased) => this.returnUnstarted(leased, leased.deliveries));
+    this.starter = new LeaseStarter(slots, this.holds, (leased) => this.returnUnstarted(leased, leased.deliveries));
     this.openedAt = performance.now();
   }
 
@@ -99,6 +99,7 @@ export class RecordedLeases {
     }
     // Without the workers' connections, a lease could be neither settled nor returned.
     if (!this.database.isConnected || slots.claimDurationMs() > leaseCommitWindowMs) return undefined;
+    // Events of one transaction start together, so each earlier one may take a slot of these handlers.
     let earlierInTransaction = 0;
     for (const other of events) if (other.connection === connection) earlierInTransaction += 1;
     if (deliveries.some(({ draft }) => slots.roomFor(draft.lane) <= earlierInTransaction)) return undefined;
@@ -127,11 +128,14 @@ export class RecordedLeases {
     this.track(leased);
     const ends = TransactionEnds.of(client);
     if (isAlone && ends?.hasAutocommitted(leased.askedAt)) {
-      this.onTransactionEnd(leased, true);
+      this.onTransactionEnd(leased, { isCommitCertain: true });
       return true;
     }
-    const isFollowed = ends?.follow(leased.askedAt, (isCommitted) => this.onTransactionEnd(leased, isCommitted));
-    if (!isFollowed) this.onTransactionEnd(leased, false);
+    const isFollowed = ends?.follow(leased.askedAt, (isCommitted) =>
+      this.onTransactionEnd(leased, { isCommitCertain: isCommitted }),
+    );
+    // The connection won't show the commit, so PostgreSQL has to confirm it.
+    if (!isFollowed) this.onTransactionEnd(leased, { isCommitCertain: false });
     return true;
   }
 
@@ -162,9 +166,9 @@ export class RecordedLeases {
    * Starts an event's deliveries if its commit is certain and its check of pauses is recent. Otherwise, it asks
    * PostgreSQL at once.
    */
-  private onTransactionEnd(leased: LeasedEvent, isCommitted: boolean): void {
+  private onTransactionEnd(leased: LeasedEvent, { isCommitCertain }: { readonly isCommitCertain: boolean }): void {
     if (!this.confirmations.delete(leased)) return;
-    if (isCommitted && leased.isChecked) this.start(leased);
+    if (isCommitCertain && leased.isChecked) this.start(leased);
     else this.confirmations.add(leased, 0);
   }
 
@@ -174,10 +178,12 @@ export class RecordedLeases {
    */
   private onConfirmed(leased: LeasedEvent, rows: readonly ConfirmationRow[]): void {
     const dueAt = rows.find(({ due_us }) => due_us !== null)?.due_us;
+    // If none of the deliveries exists, the event was rolled back.
     if (!dueAt) return void this.events.delete(leased);
     // An attempt needs nearly all of its lease.
     const isRecent = leased.checkedAt - leased.askedAt < leaseCommitWindowMs;
     if (isRecent && rows.every(({ is_leased, may_run }) => is_leased && may_run)) return this.start(leased);
+    // The due time is still unknown if the answer of `record_leased` was lost.
     leased.dueAt ||= dueAt;
     const withLease = leased.deliveries.filter((_, index) => rows[index]!.is_leased !== null);
     this.returnUnstarted(leased, withLease);
@@ -186,7 +192,7 @@ export class RecordedLeases {
   /** Starts the deliveries of a committed event, and shares its check of pauses with the next events. */
   private start(leased: LeasedEvent): void {
     this.checks.add(leased);
-    this.starts.add(leased);
+    this.starter.add(leased);
   }
 
   /**

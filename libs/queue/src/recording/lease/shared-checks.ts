@@ -1,5 +1,6 @@
-// `closed_handlers` is the dearest part of `record_leased`. So an event skips it if each of its handlers was found open
-// less than 50 ms ago. The event then takes the time of that check as its own, and invariant 3 holds as before.
+// Before `record_leased` leases deliveries, it checks with `closed_handlers` that their handlers are neither paused nor
+// held. That is its most expensive part, so an event skips it if each of its handlers has passed it within
+// `pauseCheckSharingMs`. The event then takes the time of that check as its own, so invariant 3 of README.md holds.
 //
 // - Only the check of a committed event is shared. It ran in `READ COMMITTED`, and has seen no change that was rolled
 //   back.

@@ -1,3 +1,4 @@
+// The statements with which `Reactions` records `gaveUp` and `emailSent` for deliveries that have just ended.
 import { eventDestination } from '../../core/delivery/handler-rows';
 import { insertIncomingSql } from '../../core/delivery/incoming.sql';
 import type { Receipt } from '../../core/delivery/outcome';
@@ -51,8 +52,8 @@ const endedDeliveriesSql = (schema: string): string =>
    JOIN ${schema}.deliveries d ON ${byId('d', 'n.id')}`;
 
 /**
- * Records an event for each cause, with an incoming delivery for each reaction. It returns whether the role may read
- * subjects.
+ * Records an event for each cause, with an incoming delivery for each reaction. It also turns sorting off, for
+ * {@link linkCausesSql}, which must follow in the same transaction.
  */
 export const recordReactionsSql = (schema: string): string => `
 WITH cause AS MATERIALIZED (
@@ -78,8 +79,7 @@ SELECT set_config('enable_sort', 'off', true)`;
 
 /**
  * Stores the delivery as the cause of each new event, and copies the subjects of its event. It runs after
- * {@link
- * recordReactionsSql}, because `record_story` must see the events. A queued email passes on only its address,
+ * {@link recordReactionsSql}, because `record_story` must see the events. A queued email passes on only its address,
  * because its first `about` is a name of the delivery, and the further ones must act alike.
  */
 export function linkCausesSql(schema: string): string {

@@ -1,3 +1,6 @@
+// A reaction is a handler of `gaveUp` or `emailSent`. It runs when a delivery of another handler, its cause, has failed
+// for good or has sent an email. This file finds the reactions to an outcome, and records their event together with it.
+//
 // A new statement that sets the status `failed` for handlers must call `Reactions` in its transaction, as the settler
 // and the preparation do. Only a replaced tick gets its reaction later; see `failed-ticks.ts`.
 //

@@ -75,9 +75,9 @@ export class DedupeInserter {
     const untilDeleted = refused.filter(({ draft }) => !isDedupedUntilEnded(draft));
     const untilEnded = refused.filter(({ draft }) => isDedupedUntilEnded(draft));
     // A conflict must throw before a key is freed, because the caller may still commit.
-    const deleted = untilDeleted.length > 0 ? await this.resolveDuplicates(tx, untilDeleted) : [];
-    const freed = untilEnded.length > 0 ? await this.resolveUntilEnded(tx, untilEnded) : [];
-    return [...deleted, ...freed];
+    const withDeletedHolder = untilDeleted.length > 0 ? await this.resolveUntilDeleted(tx, untilDeleted) : [];
+    const withFreedKey = untilEnded.length > 0 ? await this.resolveUntilEnded(tx, untilEnded) : [];
+    return [...withDeletedHolder, ...withFreedKey];
   }
 
   /**
@@ -99,11 +99,11 @@ export class DedupeInserter {
   }
 
   /**
-   * Marks deliveries whose dedupe key was taken as duplicates of the existing ones.
+   * Marks deliveries whose key stays taken until its holder is deleted as duplicates of those holders.
    *
    * @returns the deliveries whose key is free again
    */
-  private async resolveDuplicates(tx: CallerTransaction, refused: NewDelivery[]): Promise<NewDelivery[]> {
+  private async resolveUntilDeleted(tx: CallerTransaction, refused: NewDelivery[]): Promise<NewDelivery[]> {
     const holders = await tx.query<{ draft_id: string; id: string; same: boolean }>(
       this.dedupeHolders,
       dedupedValues(tx.token, refused),
@@ -112,6 +112,7 @@ export class DedupeInserter {
     return refused.filter(({ id, draft, recorded }) => {
       const holder = holdersByDraftId.get(id);
       if (!holder) return true;
+      // A handler's delivery is a duplicate whatever its content.
       const isConflict = !holder.same && !isDedupedUntilDeleted(draft);
       if (isConflict) throw new DedupeConflictError(draft.channel, draft.dedupeKey!, holder.id);
       Object.assign(recorded, { id: holder.id, state: 'duplicate' });

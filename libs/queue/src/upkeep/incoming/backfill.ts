@@ -26,7 +26,7 @@ const snapshotWaitMs = 10_000;
  * The result of a step of a backfill.
  *
  * - `advanced`: the step has read events, and the next round continues
- * - `idle`: the backlog can be prepared
+ * - `idle`: the backfill has ended, or only has to read the events again later. The backlog can be prepared
  */
 export type BackfillResult = 'advanced' | 'idle';
 
@@ -46,20 +46,25 @@ export async function advanceBackfill(
   if (!row) return 'idle';
   const { destinations, horizon, ageMs, hasOlderWriter, hasOlderSnapshot } = row;
   const { beganAtAgeMs = ageMs, hasPassed = false } = row.progress;
-  const between: BackfillProgress = { horizon, beganAtAgeMs, hasPassed };
+  const withoutPass: BackfillProgress = { horizon, beganAtAgeMs, hasPassed };
   const save = (progress: BackfillProgress | null): Promise<unknown> =>
     run(saveBackfillSql, { channel, destinations, progress: progress && JSON.stringify(progress) });
 
   if (!row.progress.pass) {
+    // The handler has its missed events. The last pass waits for the older transactions, but the backlog doesn't (3).
     if (hasPassed && (hasOlderWriter || hasOlderSnapshot)) return 'idle';
-    if (hasOlderWriter || (hasOlderSnapshot && ageMs - beganAtAgeMs < snapshotWaitMs)) {
-      if (!row.progress.horizon) await save(between);
+    // The first pass waits for older writers (1), and briefly for older snapshots (3).
+    const hasWaitedForSnapshots = ageMs - beganAtAgeMs >= snapshotWaitMs;
+    if (hasOlderWriter || (hasOlderSnapshot && !hasWaitedForSnapshots)) {
+      // The first step stores the horizon, so that later ones wait for the same transactions.
+      if (!row.progress.horizon) await save(withoutPass);
       return undefined;
     }
   }
   const { afterId, isLast } = row.progress.pass ?? { afterId: row.lowestId, isLast: !hasOlderSnapshot };
   const [next]: { afterId: string | null }[] = await run(queueMissedSql, { channel, handler, afterId });
-  if (next!.afterId === null) await save(isLast ? null : { ...between, hasPassed: true });
-  else await save({ ...between, pass: { afterId: next!.afterId, isLast } });
+  // After a pass has read its last event, the backfill ends, unless an older snapshot existed when the pass began.
+  if (next!.afterId === null) await save(isLast ? null : { ...withoutPass, hasPassed: true });
+  else await save({ ...withoutPass, pass: { afterId: next!.afterId, isLast } });
   return 'advanced';
 }

@@ -1,22 +1,17 @@
-// A claim sees only prepared deliveries, and the keys of a backlog are unknown. So `backlog-check` sends one statement
-// for a handler's claimed deliveries before they start. It sends none if the handler has no subscription and is no
-// reaction, and the process has found no backlog of it.
+// A `latestOnly` delivery must not run if a newer event of its key exists. But a claim sees only prepared deliveries,
+// and the keys in a handler's backlog of incoming deliveries are unknown. So this file sends one statement for a
+// handler's claimed deliveries before they start, unless `Preparer.mayHaveBacklog` rules a backlog out.
 //
 // Each delivery has a cut-off: when it fell due, or when the process or drain started, whichever is later. The cut-off
 // doesn't move while the delivery waits, so a stream of events can't delay it for ever.
 //
-// - A newer delivery from before the cut-off, prepared since the claim: Returns the claim. The next claim replaces the
-//   delivery.
-// - A newer delivery that was purged when it was prepared: Skips the delivery as replaced.
-// - A backlog whose first event was committed by the cut-off: Returns the claim, due again in 20 to 500 ms.
+// - If a newer delivery from before the cut-off was prepared since the claim, the claim is returned. The next claim
+//   replaces the delivery.
+// - If a newer delivery was purged when it was prepared, the delivery is skipped as replaced.
+// - If the backlog's first event was committed by the cut-off, the claim is returned, and is due again in 20 to 500 ms.
 //
 // If all deliveries of the handler would have to wait, the worker also holds its lane. The check compares stored times
 // instead of ordinals, because the clock of the testing kit moves only times.
-//
-// A step passes over event types that no live process runs, so an event can enter its key after a newer one. Each key
-// therefore has its `newest_commit` in `delivery_orderings`, and a step skips what is older. For retried deliveries,
-// and for stored keys of 1.1.0, which lack it, it looks for a newer delivery in `delivery_subjects`, which works only
-// until that one is deleted. If there is one, `cancelOutdatedSql` cancels the older delivery.
 import { BoundedMap } from '../../../../utils/src';
 import type { KnownHandlers, LocalHandler } from '../../channels/registry/known-handlers';
 import { BatchLoader } from '../../database/connections/batch-loader';
@@ -44,6 +39,9 @@ export interface BacklogWait {
   readonly endsSoon: boolean;
 }
 
+/** The wait for something that this process can't speed up. */
+const longWait: BacklogWait = { delay: maxBacklogWaitMs, holdsHandler: true, endsSoon: false };
+
 /**
  * What a worker does with a claimed `latestOnly` delivery, after checking its handler's backlog.
  *
@@ -57,7 +55,7 @@ export type BacklogVerdict = 'start' | 'outdated' | 'replaced' | BacklogWait;
 interface BacklogQuery {
   readonly id: string;
   /** Events that were committed up to this time must be prepared first. The unit is microseconds since 1970. */
-  readonly cutOff: number;
+  readonly cutOffUs: number;
 }
 
 /** Keeps a claimed `latestOnly` delivery from starting while an unprepared event may replace it. */
@@ -88,22 +86,24 @@ export class BacklogCheck {
     if (!handler || !(await this.preparer.mayHaveBacklog(handler))) return 'start';
 
     const attempt = `${id} ${claim.attempt}`;
-    const dueAt = this.dueTimes.get(attempt) ?? firstDueTimeUs(claim);
+    const dueAtUs = this.dueTimes.get(attempt) ?? firstDueTimeUs(claim);
     this.dueTimes.delete(attempt);
-    const startedAt = (claim.claimedAt - (claim.askedAt - workingSince)) * 1_000;
-    const cutOff = Math.max(dueAt, startedAt);
-    const row = await this.loadBacklogRow(handler, { id, cutOff });
-    if (!row) return { delay: maxBacklogWaitMs, holdsHandler: true, endsSoon: false };
+    // `askedAt` and `claimedAt` are the same moment by the two clocks, so this converts to that of the database.
+    const workingSinceUs = (claim.claimedAt - (claim.askedAt - workingSince)) * 1_000;
+    const cutOffUs = Math.max(dueAtUs, workingSinceUs);
+    const row = await this.loadBacklogRow(handler, { id, cutOffUs });
+    const hasCheckFailed = row === undefined;
+    if (hasCheckFailed) return longWait;
     if (row.is_outdated) return 'outdated';
     if (row.is_replaced) return 'replaced';
-    if (row.front_us === null || row.front_us > cutOff) return 'start';
+    if (row.front_us === null || row.front_us > cutOffUs) return 'start';
 
-    this.dueTimes.set(attempt, dueAt);
-    if (row.is_foreign) return { delay: maxBacklogWaitMs, holdsHandler: true, endsSoon: false };
+    this.dueTimes.set(attempt, dueAtUs);
+    if (row.is_foreign) return longWait;
     this.onBacklog(channel);
     const backlogAgeMs = claim.claimedAt - row.front_us / 1_000;
     const delay = Math.min(Math.max(minBacklogWaitMs, backlogAgeMs), maxBacklogWaitMs);
-    return { delay, holdsHandler: row.front_us <= startedAt, endsSoon: true };
+    return { delay, holdsHandler: row.front_us <= workingSinceUs, endsSoon: true };
   }
 
   /**
@@ -144,7 +144,7 @@ export class BacklogCheck {
       handler: name,
       destinations,
       ids: queries.map(({ id }) => id),
-      cutOffsUs: queries.map(({ cutOff }) => cutOff),
+      cutOffsUs: queries.map(({ cutOffUs }) => cutOffUs),
     };
     return this.database.query('deliveries_backlog', checkBacklogSql, values, { mayRepeat: true });
   }

@@ -1,5 +1,9 @@
 // A delivery that was passed over or retried enters its `latestOnly` key late. These statements end it if the key
 // already has a newer event, which it must not replace.
+//
+// Each key has its `newest_commit` in `delivery_orderings`, and a step skips what is older. Retried deliveries, and
+// the stored keys of 1.1.0, lack that. For them, a step looks for a newer delivery in `delivery_subjects`, which works
+// only until that one is deleted.
 import { isLatestOnly, replacedError } from '../../core/delivery/handler-rows';
 import { byId } from '../../core/delivery/row';
 import { NamedSql } from '../../database/connections/named-sql';
@@ -11,6 +15,8 @@ import { isOrderingRowSql } from './prepare.sql';
  * fallback for keys without `newest_commit`: the stored ones of 1.1.0, and those that the handler's own application has
  * recorded before an automatic subscription. The limit bounds the cost, because every event of a backlog may have the
  * key as its subject.
+ *
+ * `d` is a row of `prepared` in {@link keepNewestSql}, whose parameters this uses.
  */
 const wasOvertaken = (schema: string): string => `EXISTS (
      SELECT FROM ${schema}.delivery_subjects own CROSS JOIN LATERAL (

@@ -55,11 +55,14 @@ export class PreparationStep {
   /**
    * Drafts the deliveries at the front of the handler's backlog, and moves them to its channel.
    *
-   * @param hasRetries whether an operator has retried deliveries, which must first return to the backlog
-   * @param hasMissedEvents whether the backlog can hold events from before the handler's subscription
+   * @param options.hasRetries whether an operator has retried deliveries, which must first return to the backlog
+   * @param options.hasMissedEvents whether the backlog can hold events from before the handler's subscription
    * @returns undefined if another process, or a purge, has the handler's lock
    */
-  async prepare(hasRetries: boolean, hasMissedEvents: boolean): Promise<StepResult | undefined> {
+  async prepare({
+    hasRetries,
+    hasMissedEvents,
+  }: Readonly<Record<'hasRetries' | 'hasMissedEvents', boolean>>): Promise<StepResult | undefined> {
     const { run, schema, handler } = this;
     const [lock] = await run<{ locked: boolean }>(lockHandlerSql(schema), [handler.channel, handler.name]);
     if (!lock!.locked) return undefined;

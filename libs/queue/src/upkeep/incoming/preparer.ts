@@ -148,7 +148,7 @@ export class Preparer {
     const channel = this.channels.get(handler.channel)!;
     const prepared = await this.inTransaction(handler, round, (run) => {
       const step = new PreparationStep(run, this.queue.schema, channel, handler, this.reactions);
-      return step.prepare(work.retried === true, work.backfills !== null);
+      return step.prepare({ hasRetries: work.retried === true, hasMissedEvents: work.backfills !== null });
     });
     if (!prepared) return;
     round.count += prepared.deliveries.length + prepared.failures.length;

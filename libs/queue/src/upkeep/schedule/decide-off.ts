@@ -1,3 +1,5 @@
+// Decides whether a schedule was switched off everywhere, or whether its worker is only down.
+//
 // A process reports the schedules that it has off, and never moves a cursor that is on. If it runs the handler, it asks
 // this file about once a minute whether such processes have replaced those that had it on. The old workers count as
 // replaced if all of this holds:
@@ -22,9 +24,6 @@
 //   removes the mark, and catches up.
 // - `doubted_at`: The schedule can't be marked as off until it has ticked 15 minutes later. The rows of processes are
 //   deleted after a day, and this outlasts them.
-//
-// A tick that is too old sets `skipped_at`. `skipped-ticks` clears it after a success. A failed delivery would show it
-// too, but would block an `orderingKey`.
 import { hourMs, secondMs } from '../../../../utils/src';
 import { deploymentOverlapSeconds } from '../../channels/applications/mismatch';
 import type { OffBy } from '../../channels/registry/known-handlers';

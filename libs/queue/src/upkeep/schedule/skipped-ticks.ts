@@ -1,3 +1,5 @@
+// A tick that is too old to run sets `skipped_at` on its schedule, which warns operators. A failed delivery would show
+// it too, but would block an `orderingKey`.
 import { Loop } from '../../core/process/loop';
 import { scheduleKey, type ScheduleMark, type ScheduleId, type StoredCursor } from './schedule-rows';
 

@@ -1,3 +1,4 @@
+// Repairs MikroORM's entities after the savepoint of a failed call was rolled back; see `unit-of-work.ts`.
 import { isDeepStrictEqual } from 'node:util';
 import { propertyOf } from '../../../core/thrown/thrown';
 import {
@@ -17,8 +18,11 @@ import type { Collection, Columns, Entity, EntityManager, Meta } from './members
 /** An entity that a failed call has loaded, written or deleted. */
 interface StaleEntity {
   readonly entity: Entity;
+  /** The entity's state when the savepoint began. Undefined if the call has loaded or created the entity. */
   readonly before: EntityState | undefined;
+  /** The state in which the call has left the entity. */
   readonly now: EntityState;
+  /** False if the call has only read. */
   readonly mayHaveWritten: boolean;
   /** A fresh copy of the entity from another `EntityManager`, if its row exists. */
   copy?: Entity | undefined;
@@ -47,7 +51,7 @@ const reloadOptions = { filters: false, flushMode: 'commit', cache: false };
  *
  * @param mayHaveWritten false if the failed call has only read
  * @returns whether there was anything to read
- * @throws ChangedMeanwhile
+ * @throws ConcurrentChangeError
  */
 export async function reloadEntities(
   em: EntityManager,

@@ -1,10 +1,10 @@
-// MikroORM keeps changes in memory, where a savepoint doesn't undo them. After a failed call, `unit-of-work` reloads
+// MikroORM keeps changes in memory, where a savepoint doesn't undo them. After a failed call, this file reloads
 // what the call has flushed, or fails the caller. It does so even if the caller overwrites the change, because it can't
 // tell whether the new value was computed from the failed one.
 //
 // To tell these cases apart, the module takes a snapshot of each entity before a nested call. After 1,000 snapshots in
-// one transaction, it turns the entities' properties into accessors, and takes snapshots only of the entities that you
-// use, and of those that hold an embeddable or another instance of a class. Of the others, it only compares the dates,
+// one transaction, it turns the entities' properties into accessors, and takes snapshots only of the entities that are
+// used, and of those that hold an embeddable or another instance of a class. Of the others, it only compares the dates,
 // JSON values and collections, which can change in place.
 import { EntityHistory } from './entity-history';
 import { type EntityStates, haveSameChanges, entityHelper, snapshotEntities } from './entity-state';
