@@ -236,7 +236,7 @@ export { CallerTransaction, type Transaction } from './database/transaction/call
 export { CallerTransactions } from './database/transaction/caller-transactions';
 export { callIn, type FunctionCall } from './database/transaction/entry-statements';
 export type { BorrowedConnections } from './database/transaction/borrowed-connections';
-export { callSite, describeCallers } from './database/transaction/misuse-warnings';
+export { callSite, describeCallers } from './database/transaction/call-sites';
 
 // Wake-ups
 export { CommitWatch } from './database/wake-up/commit-watch';

@@ -10,7 +10,7 @@ import { WorkerDatabase } from '../database/connections/worker-database';
 import { BuiltInEvents } from '../recording/reactions/built-in-events';
 import { Reactions } from '../recording/reactions/reactions';
 import type { TransactionHandle } from '../database/clients/adapter';
-import { callSite } from '../database/transaction/misuse-warnings';
+import { callSite } from '../database/transaction/call-sites';
 import { SurroundingTransaction } from '../database/transaction/surrounding-transaction';
 import type { ScanPath } from '../core/delivery/row';
 import { CommitWatch } from '../database/wake-up/commit-watch';

@@ -1,3 +1,5 @@
+// Of the deliveries with one `latestOnly` key, only the newest has to run. These SQL fragments find the outdated ones,
+// and end them. They read the delivery `d` of the statement that they are part of.
 import { isLatestOnly, isTickSql, replacedByPrefix, replacedError } from '../../core/delivery/handler-rows';
 import { shutdownKind } from '../../core/delivery/outcome';
 import { byId, unfinished, unleased } from '../../core/delivery/row';

@@ -84,6 +84,7 @@ export function watchPg(
       return query(...args);
     }
     const [first] = args;
+    // The end of a cursor, a stream or a query object with its own callback can't be seen here, so it is only admitted.
     if (!first || first.submit || first.callback) {
       const send = (): unknown => query(...args);
       const sent = gate.admit()?.then(send, send);
@@ -94,6 +95,7 @@ export function watchPg(
     const text = String(first.text ?? first);
     const callbackIndex = args.findIndex((arg) => typeof arg === 'function');
     if (callbackIndex < 0) return sendOnConnection(gate, stop, () => query(...args), text);
+    // The gate works with promises, so the callback's form is converted to one and back.
     const run = (): Promise<unknown> =>
       new Promise((resolve, reject) => {
         const settle = (error: unknown, result: unknown): void => (error ? reject(error) : resolve(result));

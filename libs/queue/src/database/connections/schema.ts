@@ -76,8 +76,10 @@ export class QueueSchema {
     const warn = report ?? ((sentence: string): void => this.logger.warn(sentence));
     const log = report ?? ((sentence: string): void => this.logger.log(sentence));
     const applied: MigrationStep[] = [];
-    for (let done = false; !done;) {
-      done = true;
+    let hasMoreSteps = true;
+    while (hasMoreSteps) {
+      // `choose` sets this again if it leaves steps to the next transaction.
+      hasMoreSteps = false;
       const steps = await this.database.transaction(async (run) => {
         await run(`SET LOCAL idle_in_transaction_session_timeout = '${migrationIdleTimeout}'`);
         if (timeout) await run(`SET LOCAL lock_timeout = ${Math.ceil(timeout)}`);
@@ -91,7 +93,7 @@ export class QueueSchema {
           }
           const chosen = (await needsFirstUpgrade(run, this.name)) ? missing : [next];
           for (const { version, name } of chosen) log(`Applying version ${version}: ${name}`);
-          done = chosen.length === missing.length;
+          hasMoreSteps = chosen.length < missing.length;
           return chosen;
         };
         return await applySteps(run, this.name, { choose, commitsAfter: true, onWait: warn });

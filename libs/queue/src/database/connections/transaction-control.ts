@@ -9,12 +9,17 @@ export interface TransactionControl {
 const controlPrefixPattern = /^\s*(?:--|\/\*|BEGIN|START|COMMIT|END|ROLLBACK|ABORT|PREPARE|SAVEPOINT|RELEASE)/i;
 /** Matches SQL's string literals, function bodies and comments, in which semicolons and keywords don't count. */
 const literalOrCommentPattern = /'[^']*'|\$(\w*)\$[\s\S]*?\$\1\$|--[^\n]*|\/\*[\s\S]*?\*\//g;
-/**
- * Matches a statement that begins or ends a transaction or a savepoint. Its groups are, in order: BEGIN, the names
- * after SAVEPOINT, RELEASE and ROLLBACK TO, and COMMIT. A match without a group is a rollback.
- */
-const controlStatementPattern =
-  /^\s*(?:(BEGIN|START\s+TRANSACTION)\b|SAVEPOINT\s+(\S+)|RELEASE\s+(?:SAVEPOINT\s+)?(\S+)|ROLLBACK\s+(?:(?:WORK|TRANSACTION)\s+)?TO\s+(?:SAVEPOINT\s+)?(\S+)|(COMMIT|END|PREPARE\s+TRANSACTION)\b(?!\s+PREPARED)|(?:ROLLBACK|ABORT)\b(?!\s+PREPARED))/i;
+/** The forms of a statement that begins or ends a transaction or a savepoint. The first that matches counts. */
+const controlForms = [
+  /(?<begin>BEGIN|START\s+TRANSACTION)\b/,
+  /SAVEPOINT\s+(?<savepoint>\S+)/,
+  /RELEASE\s+(?:SAVEPOINT\s+)?(?<release>\S+)/,
+  /ROLLBACK\s+(?:(?:WORK|TRANSACTION)\s+)?TO\s+(?:SAVEPOINT\s+)?(?<rollbackTo>\S+)/,
+  /(?<commit>COMMIT|END|PREPARE\s+TRANSACTION)\b(?!\s+PREPARED)/,
+  /(?<rollback>ROLLBACK|ABORT)\b(?!\s+PREPARED)/,
+];
+/** Matches a statement that has one of the {@link controlForms}. */
+const controlStatementPattern = new RegExp(`^\\s*(?:${controlForms.map(({ source }) => source).join('|')})`, 'i');
 
 /**
  * Finds the statements of a query that begin or end transactions and savepoints, in order. It runs twice for each query
@@ -28,9 +33,9 @@ export function findTransactionControls(query: string): TransactionControl[] {
     .replaceAll(literalOrCommentPattern, ' ')
     .split(';')
     .flatMap((statement): TransactionControl[] => {
-      const match = controlStatementPattern.exec(statement);
-      if (!match) return [];
-      const [, begin, savepoint, release, rollbackTo, commit] = match;
+      const groups = controlStatementPattern.exec(statement)?.groups;
+      if (!groups) return [];
+      const { begin, savepoint, release, rollbackTo, commit } = groups;
       if (savepoint) return [{ does: 'savepoint', savepoint: normalizeIdentifier(savepoint) }];
       if (release) return [{ does: 'release', savepoint: normalizeIdentifier(release) }];
       if (rollbackTo) return [{ does: 'rollback to', savepoint: normalizeIdentifier(rollbackTo) }];

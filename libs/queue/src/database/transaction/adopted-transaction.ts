@@ -75,8 +75,9 @@ export class AdoptedTransaction {
   static adopt<T>(source: object, open: OpenWithCallback<T>, outerTx?: TransactionHandle): Promise<T> {
     if (!outerTx) return AdoptedTransaction.runLevel(source, open, undefined);
     const parent = AdoptedTransaction.of(source);
+    // A savepoint becomes a level only directly inside the callback of the transaction that it belongs to.
     if (parent?.tx !== outerTx || !parent.isInnermost) return open((_, callback) => callback());
-    return parent.takeTurn(true, () => AdoptedTransaction.runLevel(source, open, parent));
+    return parent.takeTurn(() => AdoptedTransaction.runLevel(source, open, parent), { isSavepoint: true });
   }
 
   /** Returns the innermost one around the calling code that has neither resolved nor rejected. */
@@ -133,7 +134,7 @@ export class AdoptedTransaction {
     source: object,
     open: OpenWithCallback<T>,
     parent: AdoptedTransaction | undefined,
-    isCall = false,
+    { isCall = false } = {},
   ): Promise<T> {
     let adopted: AdoptedTransaction | undefined;
     let isKept = false;
@@ -164,11 +165,11 @@ export class AdoptedTransaction {
   /**
    * Runs a call in this transaction, as soon as no savepoint of other code could undo it.
    *
-   * @param isSavepoint whether `work` sets a savepoint, so that no other call may run beside it
+   * @param options.isSavepoint whether `work` sets a savepoint, so that no other call may run beside it
    */
-  async join<T>(work: () => Promise<T>, isSavepoint = false): Promise<T> {
+  async join<T>(work: () => Promise<T>, { isSavepoint = false } = {}): Promise<T> {
     try {
-      return await this.takeTurn(isSavepoint, work);
+      return await this.takeTurn(work, { isSavepoint });
     } catch (error) {
       this.hasFailedCall = true;
       if (!isSavepoint && isConflictError(error)) this.conflict = error;
@@ -239,10 +240,10 @@ export class AdoptedTransaction {
   }
 
   /** Runs `work` when it is its turn. It gets its own level, so that the calls of its hooks don't wait for it. */
-  private takeTurn<T>(isSavepoint: boolean, work: () => Promise<T>): Promise<T> {
+  private takeTurn<T>(work: () => Promise<T>, { isSavepoint }: { readonly isSavepoint: boolean }): Promise<T> {
     this.turns ??= new Turns(warnings);
     return this.turns.take(isSavepoint, () =>
-      AdoptedTransaction.runLevel(this.source, (around) => around(this.tx, work), this, true),
+      AdoptedTransaction.runLevel(this.source, (around) => around(this.tx, work), this, { isCall: true }),
     );
   }
 

@@ -3,7 +3,8 @@
 import { withTimeout } from '../../../../utils/src';
 import type { ApplicationPool, Fate } from '../clients/application-pool';
 import type { AdoptedTransaction } from './adopted-transaction';
-import { callSite, longWaitMs, type MisuseWarnings } from './misuse-warnings';
+import { longWaitMs, type MisuseWarnings } from './misuse-warnings';
+import { callSite } from './call-sites';
 import { commitOverdueError } from './refusals';
 import type { Scope } from './scope';
 

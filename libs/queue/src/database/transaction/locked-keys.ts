@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { AdoptedTransaction } from './adopted-transaction';
 import { countAwaitingLevels } from './awaiting-callers';
-import type { NamedCall } from './misuse-warnings';
+import type { NamedCall } from './call-sites';
 import { ownLockError } from './refusals';
 
 /**

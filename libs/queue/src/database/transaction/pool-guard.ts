@@ -1,7 +1,7 @@
 import type { ApplicationPool } from '../clients/application-pool';
 import { isCacheWrite, isScopeAwaiting } from './awaiting-callers';
 import { afterCommit } from './late-work';
-import { callSite } from './misuse-warnings';
+import { callSite } from './call-sites';
 import { otherConnectionError, rolledBackError } from './refusals';
 import type { Scope } from './scope';
 import type { TransactionFinder } from './transaction-finder';

@@ -1,5 +1,5 @@
 import { TransactionRequiredError } from '../../core/errors';
-import { type CallSite, describeCallers, type NamedCall, waysToPassTx } from './misuse-warnings';
+import { type CallSite, describeCallers, type NamedCall, waysToPassTx } from './call-sites';
 
 /** Creates the error for work that goes on after its transaction was rolled back. */
 export const rolledBackError = (): TransactionRequiredError =>

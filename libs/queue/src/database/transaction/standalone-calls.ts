@@ -6,7 +6,7 @@ import { Queue } from '../queue';
 import { findAwaitingTransaction } from './awaiting-callers';
 import type { CallerTransaction } from './caller-transaction';
 import { CallerTransactions } from './caller-transactions';
-import type { NamedCall } from './misuse-warnings';
+import type { NamedCall } from './call-sites';
 import { clientTransactionError, otherModuleError } from './refusals';
 import { Scope } from './scope';
 import { SingleStatement } from './single-statement';

@@ -4,7 +4,7 @@ import type { Isolation } from '../clients/application-pool';
 import { Queue } from '../queue';
 import { AdoptedTransaction } from './adopted-transaction';
 import type { TransactionOptions } from './application-transactions';
-import type { CallSite } from './misuse-warnings';
+import type { CallSite } from './call-sites';
 import { PoolGuard } from './pool-guard';
 import { nestedStillOpenError } from './refusals';
 import { Scope } from './scope';

@@ -1,4 +1,5 @@
-import { callSite, type MisuseWarnings } from './misuse-warnings';
+import type { MisuseWarnings } from './misuse-warnings';
+import { callSite } from './call-sites';
 
 /**
  * A read-write lock for one level of an adopted transaction. Calls such as `emit` run side by side, but a savepoint

@@ -7,7 +7,7 @@ import { codeOf } from '../connections/connection-errors';
 import { refusalOf } from '../connections/connection-refusals';
 import { resolveWithPg } from '../connections/connection-url';
 import { passwordProblemOf } from '../connections/missing-password';
-import { obstacleInWords } from '../connections/obstacles';
+import { type Obstacle, obstacleInWords } from '../connections/obstacles';
 import { disableIdleTimeoutSql } from '../connections/own-database';
 import { tlsProblemOf, tlsProblems } from '../connections/tls-errors';
 import { decodeNotification, encodeNotification, type Notification } from './notification';
@@ -56,6 +56,9 @@ export const listenerPace: ListenerPace = {
   maxReconnectDelayMs: 3_000,
   deafRetryDelayMs: 30_000,
 };
+
+/** How long a connection may take to close before its socket is destroyed. */
+const closeTimeoutMs = 500;
 
 /**
  * Receives the notifications of other processes on its own connection. A connection can die silently (a firewall
@@ -152,7 +155,8 @@ export class Listener {
    * nothing: a pooler passes on the notifications of the same transaction, but not those of others.
    */
   private async ping(client: Client): Promise<void> {
-    const hasArrived = await this.sendPingAndWait();
+    const result = await this.sendPingAndWait();
+    const hasArrived = result === 'arrived';
     if (this.client !== client) return;
     if (hasArrived) this.markListening();
     if (!hasArrived || this.isPooled) {
@@ -160,7 +164,7 @@ export class Listener {
       // the session's idle_session_timeout.
       await client.query('SELECT 1');
       if (this.client !== client) return;
-      if (hasArrived === false) return this.markDeaf(client);
+      if (result === 'lost') return this.markDeaf(client);
       // A ping that could not be sent says nothing about this connection.
     }
     this.timer = setTimeout(() => {
@@ -168,25 +172,23 @@ export class Listener {
     }, this.pace.pingIntervalMs);
   }
 
-  /**
-   * Sends one ping, and returns whether it arrived in time.
-   *
-   * @returns undefined if the ping could not be sent
-   */
-  private async sendPingAndWait(): Promise<boolean | undefined> {
+  /** Sends one ping, and waits for it. It is `lost` if it doesn't arrive in time, and `unknown` after an error or abort. */
+  private async sendPingAndWait(): Promise<'arrived' | 'lost' | 'unknown'> {
     this.pingCount += 1;
     const ping = this.pingCount;
     const controller = new AbortController();
     this.pingController = controller;
-    const echo = new Promise<true>((resolve) => {
-      this.onPing = (number) => number === ping && resolve(true);
+    const echo = new Promise<'arrived'>((resolve) => {
+      this.onPing = (number) => number === ping && resolve('arrived');
     });
-    const timeout = sleep(this.pace.timeoutMs, false as const, { signal: controller.signal }).catch(() => undefined);
+    const timeout = sleep(this.pace.timeoutMs, 'lost' as const, { signal: controller.signal }).catch(
+      () => 'unknown' as const,
+    );
     try {
       await Promise.race([this.notify(encodeNotification({ from: this.senderId, probe: ping })), timeout]);
       return await Promise.race([echo, timeout]);
     } catch {
-      return undefined;
+      return 'unknown';
     } finally {
       controller.abort();
     }
@@ -214,12 +216,7 @@ export class Listener {
     if (this.client !== client || this.stopped) return;
     const tls = tlsProblemOf(error);
     const withoutInheritedTls = tls && !this.dropsInheritedTls ? this.readConfig().withoutInheritedTls : undefined;
-    // A bad certificate never turns TLS off, and a missing file may come back.
-    if (
-      withoutInheritedTls &&
-      tls !== tlsProblems.unreadableFile &&
-      (tls === tlsProblems.unsupported || resolveWithPg(withoutInheritedTls)?.ssl)
-    ) {
+    if (withoutInheritedTls && mayDropInheritedTls(tls, withoutInheritedTls)) {
       this.dropsInheritedTls = true;
       void this.disconnect();
       return void this.listen();
@@ -259,7 +256,7 @@ export class Listener {
     this.onTrouble?.(message);
   }
 
-  /** Closes the current connection, by force if it doesn't close within half a second. */
+  /** Closes the current connection, by force if it doesn't close in time. */
   private async disconnect(): Promise<void> {
     const client = this.client;
     this.client = undefined;
@@ -269,12 +266,20 @@ export class Listener {
     if (!client) return;
     client.removeAllListeners('notification');
     client.on('error', () => undefined);
-    const destroyTimer = setTimeout(() => destroySocket(client), 500);
+    const destroyTimer = setTimeout(() => destroySocket(client), closeTimeoutMs);
     // A pooler in transaction mode may choose another session for this. PgBouncer prefers the one that was used last.
     if (this.isPooled) await client.query(`UNLISTEN ${escapeIdentifier(this.channel)}`).catch(() => undefined);
     await client.end().catch(() => undefined);
     clearTimeout(destroyTimer);
   }
+}
+
+/** Whether a TLS problem justifies connecting with the listener's own settings alone. */
+function mayDropInheritedTls(problem: Obstacle | undefined, ownConfig: ClientConfig): boolean {
+  // A missing file may come back.
+  if (problem === tlsProblems.unreadableFile) return false;
+  // A bad certificate never turns TLS off.
+  return problem === tlsProblems.unsupported || Boolean(resolveWithPg(ownConfig)?.ssl);
 }
 
 /** Returns the code of a connection's error, with its explanation if the cause is a setting or a refusal. */

@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import type { AdoptedTransaction } from '../../database/transaction/adopted-transaction';
 import type { CallerTransaction, Transaction } from '../../database/transaction/caller-transaction';
 import { CallerTransactions } from '../../database/transaction/caller-transactions';
+import type { CallbackPlace } from '../../database/transaction/surrounding-transaction';
 import { DeferredDeliveries } from './deferred-deliveries';
 import { DeliveryInserter } from './delivery-inserter';
 import type { NewDelivery } from './plan';
@@ -31,18 +32,12 @@ export class RecordingBatches {
   }
 
   /**
-   * Runs `work` as a batch: deliveries with an ordering key or a dedupe key are inserted when it ends.
-   *
-   * @param rollsBackOnError whether the transaction is rolled back if `work` fails
-   * @param adopted the transaction in which `work` has a savepoint. They then wait for the end of that
+   * Runs `work` as a batch: deliveries with an ordering key or a dedupe key are inserted when it ends. In a savepoint
+   * of an adopted transaction, they wait for the end of that transaction.
    */
-  async run<T>(
-    tx: Transaction,
-    work: () => Promise<T>,
-    rollsBackOnError: boolean,
-    adopted?: AdoptedTransaction,
-  ): Promise<T> {
+  async run<T>(tx: Transaction, work: () => Promise<T>, { rollsBackOnError, adopted }: CallbackPlace): Promise<T> {
     const connection = this.transactions.connectionOf(tx);
+    // A batch inside another one is part of it.
     if (this.deferred.has(connection)) return work();
     if (adopted) {
       this.deferred.set(connection, this.batchOf(adopted, connection).waiting);
@@ -110,6 +105,7 @@ export class RecordingBatches {
     return batch;
   }
 
+  /** Inserts deliveries, after those with the same keys that an adopted transaction has deferred. */
   private async insertInOrder(tx: CallerTransaction, deferred: NewDelivery[]): Promise<void> {
     await this.insertAheadOf(tx, deferred);
     await this.inserter.insertDeferred(tx, deferred);

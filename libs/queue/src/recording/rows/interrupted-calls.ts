@@ -7,7 +7,7 @@ import type { Queue } from '../../database/queue';
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
 import { unknownOutcomeMessage } from '../../database/transaction/guarded-transaction';
 import { otherDatabaseMessage } from '../../database/transaction/home-database';
-import { describeCallers, type NamedCall } from '../../database/transaction/misuse-warnings';
+import { describeCallers, type NamedCall } from '../../database/transaction/call-sites';
 import type { StandaloneCalls } from '../../database/transaction/standalone-calls';
 import type { TransactionFate } from '../../database/transaction/transaction-fate';
 import type { EventRow } from '../record/event-row';

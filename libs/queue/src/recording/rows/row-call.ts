@@ -1,5 +1,5 @@
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
-import type { NamedCall } from '../../database/transaction/misuse-warnings';
+import type { NamedCall } from '../../database/transaction/call-sites';
 import type { RowWriter } from '../record/delivery-recorder';
 import type { EventRow } from '../record/event-row';
 import type { RecordedEvent } from '../record/plan';

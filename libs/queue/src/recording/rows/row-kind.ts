@@ -1,6 +1,6 @@
 import type { DeliveryEvent } from '../../core/delivery/delivery';
 import type { CallerTransaction, Transaction } from '../../database/transaction/caller-transaction';
-import type { NamedCall } from '../../database/transaction/misuse-warnings';
+import type { NamedCall } from '../../database/transaction/call-sites';
 import type { DeliveryRow } from '../record/columns';
 
 /** A library's table whose rows each belong to one event, and the library's call that writes them. */

@@ -13,7 +13,7 @@ import type { CallerTransaction, Transaction } from '../../database/transaction/
 import type { CallerTransactions } from '../../database/transaction/caller-transactions';
 import { type LockCheck, withLockCheck } from '../../database/transaction/locked-keys';
 import { MaybeFloating } from '../../database/transaction/maybe-floating';
-import { callSite, describeCallers, type NamedCall } from '../../database/transaction/misuse-warnings';
+import { callSite, describeCallers, type NamedCall } from '../../database/transaction/call-sites';
 import type { SurroundingTransaction } from '../../database/transaction/surrounding-transaction';
 import { type FateSources, watchFate } from '../../database/transaction/transaction-fate';
 import { DeliveryRecorder } from '../record/delivery-recorder';

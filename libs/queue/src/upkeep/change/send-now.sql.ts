@@ -4,11 +4,15 @@ import { byId, laneConditions } from '../../core/delivery/row';
 /*
  * An attempt that a person asks for is an extra one. `planned_at` remembers when the delivery would have been due. If
  * the attempt fails, it doesn't count, and the delivery is due at that time; see `settleSql`.
+ *
+ * `lane-row.sql.ts` explains the columns of a hold, such as `turn_at` and `parkings`.
  */
 
 /**
  * SQL for the `planned_at` of a delivery `d` that is made due early: the time of its next regular attempt. A delivery
  * that is due anyway gets no extra attempt.
+ *
+ * @param otherwise SQL for the `planned_at` of such a delivery
  */
 export const plannedAt = (otherwise = 'd.planned_at'): string =>
   `CASE WHEN d.due_at > now() THEN greatest(d.planned_at, d.due_at) ELSE ${otherwise} END`;

@@ -88,7 +88,7 @@ export class BacklogCheck {
     const attempt = `${id} ${claim.attempt}`;
     const dueAtUs = this.dueTimes.get(attempt) ?? firstDueTimeUs(claim);
     this.dueTimes.delete(attempt);
-    // `askedAt` and `claimedAt` are the same moment by the two clocks, so this converts to that of the database.
+    // `askedAt` and `claimedAt` are about the same moment, so they convert to the database's clock.
     const workingSinceUs = (claim.claimedAt - (claim.askedAt - workingSince)) * 1_000;
     const cutOffUs = Math.max(dueAtUs, workingSinceUs);
     const row = await this.loadBacklogRow(handler, { id, cutOffUs });

@@ -128,7 +128,8 @@ export interface IncomingRow {
 /**
  * Moves deliveries to their handler's channel, where their `maxAge` starts. One with a `latestOnly` key gets the due
  * time that it would have had in the recording application, because `BacklogCheck` compares that with the commits of
- * other events.
+ * other events. `overdueSince` is a `notBefore` that has passed. Other deliveries are due `behind` microseconds ago, a
+ * number that falls through the step, so that claims take them in order.
  *
  * $1 channel · $2 checked drafts with id and ordinal
  */

@@ -80,8 +80,13 @@ export function decideOff(
 
   const { doubtedAt, doubtedFor, lastAt } = cursor;
   const isDoubtedSince = (time: number): boolean => doubtedAt !== null && doubtedAt > time && countsAsOff(doubtedFor);
-  if (!wasReplacedIn(local.application)) return isDoubtedSince(lastAt ?? 0) ? undefined : 'doubted';
-  if (isOnSomewhere || isDoubtedSince((lastAt ?? 0) - deploymentOverlapMs)) return undefined;
+  const lastTickAt = lastAt ?? 0;
+  // This process may be a web server beside the workers. One mark after each tick is enough to remember that.
+  if (!wasReplacedIn(local.application)) return isDoubtedSince(lastTickAt) ? undefined : 'doubted';
+  // A doubt lasts until the schedule has ticked a deployment's length after it.
+  const isStillDoubted = isDoubtedSince(lastTickAt - deploymentOverlapMs);
+  if (isOnSomewhere || isStillDoubted) return undefined;
+  // Each application that has lately had the schedule on must have replaced its workers.
   if (on.length > 0) return recentlyOn.every(({ application }) => wasReplacedIn(application)) ? 'off' : undefined;
   // The rows of processes are deleted after a day, so only a fresh start shows that this one never ran beside a worker.
   const isFresh = earliestStart(off) > now - deploymentOverlapMs;
@@ -101,10 +106,12 @@ function looksReplaced(on: readonly Peer[], off: readonly Peer[]): boolean {
   // Without shutdown hooks, a stop looks like a crash. Only a successor that starts at that time tells them apart.
   if (lastWorker.isSilent && (lastWorker.hasHooks || earliestStart(off) > until + deploymentOverlapMs)) return false;
 
+  // A process that the workers have themselves replaced didn't run beside them.
   const isPredecessor = (peer: Peer): boolean =>
     peer.startedAt <= from - deploymentOverlapMs && peer.until < from + deploymentOverlapMs && peer.until <= until;
   const overlapping = off.filter((peer) => peer.startedAt < until && peer.until > from && !isPredecessor(peer));
   if (overlapping.length === 0) return true;
+  // The overlap must look like a rolling deployment: it began late, was brief, and no worker started during it.
   const overlapStart = earliestStart(overlapping);
   return (
     overlapStart >= from + deploymentOverlapMs &&

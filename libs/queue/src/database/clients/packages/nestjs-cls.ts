@@ -184,6 +184,7 @@ function lendTransaction<T>(host: TransactionHost, tx: TransactionHandle, kept: 
  * store, because each `@Transactional()` method and `cls.run` works with a copy of the store.
  */
 function divertLateWork(host: TransactionHost): void {
+  /** Finds the scope that has lent the host the transaction of the calling code. */
   const lender = (): Scope | undefined =>
     Scope.all().find(({ tx, isRolledBack, statements }) => {
       if (!isRolledBack) return tx === storedTransaction(host);
@@ -193,6 +194,7 @@ function divertLateWork(host: TransactionHost): void {
         (tx === storedTransaction(host) || tx === committedByStore.get(host.cls.get()))
       );
     });
+  /** Returns the lent transaction while it is open, and the root client after its commit. */
   const get = (): unknown => {
     const scope = lender();
     if (!scope) return storedTransaction(host);
@@ -203,6 +205,7 @@ function divertLateWork(host: TransactionHost): void {
     }
     const root = leaveHost(host, () => storedTransaction(host));
     if (state === 'committed' && !scope.isRolledBack) return root;
+    // The transaction is ending or was undone. The copy waits for the outcome, and rejects after a rollback.
     const late = { wait: () => afterCommit(scope), refuseControl };
     return client.waitingCopy?.(root, late) ?? scope.tx;
   };
