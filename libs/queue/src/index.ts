@@ -353,15 +353,9 @@ export { Ticker } from './upkeep/schedule/ticker';
 export { type OutputMode, Outputs, setOutput } from './workers/output/outputs';
 export { AttemptAbortedError } from './workers/send/attempt-in-flight';
 export { detailsOf, withDetails } from './workers/send/outcome-details';
-export {
-  isByWorker,
-  keepPlaceOf,
-  lendPlaceIfUnused,
-  type LentPlace,
-  type PlaceInQueue,
-  placeInQueue,
-  slotOf,
-} from './workers/send/own-waits';
+export { isByWorker, keepPlaceOf, slotOf } from './workers/send/own-waits';
+export { lendPlaceIfUnused, type LentPlace } from './workers/send/lent-place';
+export { type PlaceInQueue, placeInQueue } from './workers/send/place-in-queue';
 export {
   deliveriesOfCall,
   endOfAttempt,
@@ -378,18 +372,10 @@ export { adviceForThrownOutcome } from './workers/send/thrown-outcome';
 export { TransactionalSends } from './workers/send/transactional-sends';
 
 // Workers
-export {
-  attemptChannel,
-  AttemptObserver,
-  AttemptTally,
-  type CountedOutcome,
-  countedOutcomes,
-  durationBounds,
-  Durations,
-  EndedAttempt,
-  type EndedSend,
-  type SendSubscriber,
-} from './workers/attempt/attempt-observer';
+export { AttemptObserver, type EndedSend, type SendSubscriber } from './workers/attempt/attempt-observer';
+export { AttemptTally, type CountedOutcome, countedOutcomes } from './workers/attempt/attempt-tally';
+export { attemptChannel, EndedAttempt } from './workers/attempt/ended-attempt';
+export { durationBounds, Durations } from './workers/attempt/durations';
 export { deliveryTimeStartMs } from './workers/attempt/delivery-time';
 export type { DeliveredByHand } from './workers/attempt/call-result';
 export { maxBriefHoldMs } from './workers/attempt/claim-returns';
@@ -399,7 +385,7 @@ export type { EndedOutage } from './workers/catch-up/outage-catch-up';
 export { minCrashesToSendAlone } from './workers/limits/solo-gate';
 export { copyObstacles } from './workers/claim/copy-check';
 export { awaitsItsTime, dueLatestOnlySql, readyInKey } from './workers/claim/ready.sql';
-export { retryAfterHeaderMs, retryAfterMs } from './workers/settle/decide-settlement';
+export { retryAfterHeaderMs, retryAfterMs } from './workers/settle/retry-after';
 export { DeliveryWorkers, type WorkerPulse } from './workers/worker/delivery-workers';
 export { DeliveriesLifecycleModule } from './workers/worker/lifecycle.module';
 

@@ -36,7 +36,8 @@ import { SurroundingTransaction } from './database/transaction/surrounding-trans
 import { TransactionFinder } from './database/transaction/transaction-finder';
 import { TransactionOpener } from './database/transaction/transaction-opener';
 import { WakeUps } from './database/wake-up/wake-ups';
-import { AttemptObserver, AttemptTally } from './workers/attempt/attempt-observer';
+import { AttemptObserver } from './workers/attempt/attempt-observer';
+import { AttemptTally } from './workers/attempt/attempt-tally';
 import { CatchUps } from './workers/catch-up/catch-ups';
 import { DeliveryWorkers } from './workers/worker/delivery-workers';
 import { MissingInitWarning } from './workers/worker/missing-init-warning';

@@ -2,7 +2,8 @@ import type { Channel } from '../../../../libs/queue/src/channels/registry/chann
 import type { Claim } from '../../../../libs/queue/src/core/delivery/row';
 import { Call } from '../../../../libs/queue/src/workers/send/call';
 import type { LeaseServices } from '../../../../libs/queue/src/workers/send/call-lease';
-import { send, Shutdown } from '../../../../libs/queue/src/workers/send/send';
+import { send } from '../../../../libs/queue/src/workers/send/send';
+import { Shutdown } from '../../../../libs/queue/src/workers/send/shutdown';
 
 afterEach(() => jest.useRealTimers());
 

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { backoff } from '../../../../libs/queue/src/workers/settle/decide-settlement';
+import { backoff } from '../../../../libs/queue/src/workers/settle/backoff';
 
 const bounds = { first: 10_000, max: 3_600_000 };
 const chance = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { failed, postponed, retry, skipped, succeeded } from '../../../../libs/queue/src/core/delivery/outcome';
 import {
-  backoff,
   decideSettlement,
   minRetryDelayMs,
   type SettlementAges,
   type SettlementLimits,
 } from '../../../../libs/queue/src/workers/settle/decide-settlement';
+import { backoff } from '../../../../libs/queue/src/workers/settle/backoff';
 
 const limits: SettlementLimits = {
   maxAge: 86_400_000,

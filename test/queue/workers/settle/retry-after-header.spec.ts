@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { retryAfterMs } from '../../../../libs/queue/src/workers/settle/decide-settlement';
+import { retryAfterMs } from '../../../../libs/queue/src/workers/settle/retry-after';
 
 /** Sunday 29 November 2026, 12:00:00 UTC. */
 const now = Date.UTC(2026, 10, 29, 12);

@@ -7,7 +7,7 @@ import { SlowStart } from '../../../../libs/queue/src/workers/limits/slow-start'
 import { decideMove } from '../../../../libs/queue/src/upkeep/schedule/decide-move';
 import { decideOff } from '../../../../libs/queue/src/upkeep/schedule/decide-off';
 import type { StoredCursor } from '../../../../libs/queue/src/upkeep/schedule/schedule-rows';
-import { Shutdown } from '../../../../libs/queue/src/workers/send/send';
+import { Shutdown } from '../../../../libs/queue/src/workers/send/shutdown';
 import { WorkerSet } from '../../../../libs/queue/src/workers/worker/worker-set';
 
 const minuteMs = 60_000;

@@ -133,7 +133,7 @@ export class Admission {
     const maxSeats = handlerSeatLimit(channel, first);
     const seat = maxSeats && (await this.parts.seats.take(first, maxSeats));
     if (seat === 'refused') return { type: 'requeued' };
-    const postponement = (await this.awaitPermits(call)) ?? (await this.enterStartLimit(call));
+    const postponement = (await this.awaitAllPermits(call)) ?? (await this.enterStartLimit(call));
     if (postponement?.type === 'waitlisted' || postponement?.type === 'deferred') return postponement;
     if (postponement) return endWith(call, postponement, startedAt);
     if (handlerRate(channel, first) !== undefined || seat === 'more') slot?.waits?.gotPermit();
@@ -141,13 +141,13 @@ export class Admission {
   }
 
   /** Waits for the permits under `perSecondPerTenant` and `perSecond`, or resolves to what ends the call. */
-  private awaitPermits(call: Call): Promise<NoTurn | Outcome | undefined> {
+  private awaitAllPermits(call: Call): Promise<NoTurn | Outcome | undefined> {
     const tenantRate = tenantRateOf(call.channel, call.first);
-    return tenantRate ? this.turns.awaitPermit(call, tenantRate) : this.awaitPermit(call);
+    return tenantRate ? this.turns.awaitPermit(call, tenantRate) : this.awaitHandlerPermit(call);
   }
 
   /** Waits for a permit under the handler's `perSecond`, or resolves to the outcome that postpones the call. */
-  private async awaitPermit({ channel, first }: Call): Promise<Outcome | undefined> {
+  private async awaitHandlerPermit({ channel, first }: Call): Promise<Outcome | undefined> {
     const perSecond = handlerRate(channel, first);
     return perSecond === undefined ? undefined : this.parts.rates.wait(first, perSecond);
   }
@@ -167,9 +167,9 @@ export class Admission {
       const waitedMs = performance.now() - askedAt;
       return waitedMs > missedPermitAfterMs ? renewPermit(waitedMs) : undefined;
     };
-    call.reenterLimit = (maxWaitMs) => enter(maxWaitMs, () => this.awaitPermit(call));
+    call.reenterLimit = (maxWaitMs) => enter(maxWaitMs, () => this.awaitHandlerPermit(call));
     return enter(call.slot ? startLimitTimeoutsMs.inSlot : startLimitTimeoutsMs.byHand, (waitedMs) =>
-      hasMissedTenantPermit(call, waitedMs) ? this.awaitPermits(call) : this.awaitPermit(call),
+      hasMissedTenantPermit(call, waitedMs) ? this.awaitAllPermits(call) : this.awaitHandlerPermit(call),
     );
   }
 

@@ -1,4 +1,3 @@
-import { inspect } from 'node:util';
 import { channel as diagnosticsChannel } from 'node:diagnostics_channel';
 import { Injectable, type LogLevel } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
@@ -8,121 +7,11 @@ import { KnownHandlers } from '../../channels/registry/known-handlers';
 import { tuning } from '../../channels/registry/tuning';
 import type { Delivery } from '../../core/delivery/delivery';
 import { handlerChannels, handlerNameOf } from '../../core/delivery/handler-rows';
-import { durationText } from '../../core/delivery/in-words';
 import { isSkipReason, shutdownKind } from '../../core/delivery/outcome';
 import { Queue } from '../../database/queue';
-
-/**
- * The upper bounds of the histogram buckets, in seconds. They range from an immediate send to the longest default
- * backoff.
- */
-export const durationBounds = [
-  0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 900, 3_600,
-] as const;
-
-/**
- * A histogram of durations, converted to prom-client's format only when metrics are collected. `observe` of prom-client
- * costs 30 times as much, and each delivery would need two calls.
- */
-export class Durations {
-  /** Counts per bucket, not cumulative. The last bucket holds durations above all bounds. */
-  readonly counts = new Array<number>(durationBounds.length + 1).fill(0);
-  /** The sum of all durations, in seconds. */
-  sum = 0;
-
-  /**
-   * Counts one duration in its bucket.
-   *
-   * @param ms negative values, caused by clock differences, count as 0
-   */
-  add(ms: number): void {
-    const seconds = Math.max(0, ms) / 1_000;
-    let bucket = 0;
-    for (const bound of durationBounds) {
-      if (!(seconds > bound)) break;
-      bucket += 1;
-    }
-    this.counts[bucket]! += 1;
-    this.sum += seconds;
-  }
-}
-
-/**
- * An ended attempt, for logs and the diagnostics channel. It contains ids, numbers and error kinds, but no payload,
- * recipient or address.
- *
- * It is a class so that Nest's own logger prints it as one line through `inspect.custom`, while structured loggers see
- * the fields.
- */
-export class EndedAttempt {
-  /** The attempt as a sentence, in the field that pino takes for the message. */
-  readonly msg: string;
-
-  constructor(
-    readonly deliveryId: string,
-    readonly eventId: string,
-    readonly channel: string,
-    /** The number of the attempt, from 1. */
-    readonly attempt: number,
-    readonly outcome: CountedOutcome,
-    /** The error, or why the delivery was skipped: a status code or the name of an error kind. */
-    readonly kind: string | undefined,
-    /** Duration of the send in ms; `undefined` if the delivery was not sent. */
-    readonly durationMs: number | undefined,
-    /** How long the delivery had been due before the send, in ms. */
-    readonly waitedMs: number | undefined,
-    /** The name of the handler, if the delivery is for one. */
-    readonly handler?: string,
-    isCancelled = false,
-    retryDelayMs?: number,
-  ) {
-    const owner = handler === undefined ? `channel "${channel}"` : `handler "${handler}"`;
-    const result = (handler === undefined ? outcomeLabels : handlerOutcomeLabels)[outcome];
-    const reason = kind === undefined ? '' : ` (${kind})`;
-    const times = describeTimes(durationMs, outcome === 'retried' ? retryDelayMs : undefined);
-    const hint = outcomeHints[outcome] ?? (isCancelled ? ' The delivery was cancelled.' : '');
-    this.msg = `Delivery ${deliveryId} of ${owner}, attempt ${attempt}: ${result}${reason}${times}.${hint}`;
-  }
-
-  /** The attempt as a sentence, in the field that winston takes for the message. */
-  get message(): string {
-    return this.msg;
-  }
-
-  toString(): string {
-    return this.msg;
-  }
-
-  [inspect.custom](): string {
-    return this.toString();
-  }
-}
-
-/** Words how long an attempt took and, if it is retried, when the retry is due. */
-function describeTimes(durationMs: number | undefined, retryDelayMs: number | undefined): string {
-  const delay = retryDelayMs === undefined ? '' : ` in ${durationText(retryDelayMs)}`;
-  if (durationMs === undefined) return `${delay}, not sent`;
-  return delay ? `${delay}. The attempt took ${durationMs} ms` : ` after ${durationMs} ms`;
-}
-
-/** How the log line of a channel's attempt names each outcome. */
-const outcomeLabels: Record<CountedOutcome, string> = {
-  succeeded: 'succeeded',
-  retried: 'to be retried',
-  failed: 'failed',
-  lease_lost: 'lost lease',
-};
-
-/** How the log line of a handler's attempt names each outcome. */
-const handlerOutcomeLabels = { ...outcomeLabels, lease_lost: 'ended' };
-
-/** The explanations that follow the log line of an attempt, by outcome. */
-const outcomeHints: Partial<Record<CountedOutcome, string>> = {
-  lease_lost: ' The outcome came too late, or the delivery was cancelled; it was dropped.',
-};
-
-/** Name of the `node:diagnostics_channel` on which an {@link EndedAttempt} is published for every attempt. */
-export const attemptChannel = 'nest-deliveries:attempt';
+import { AttemptTally, type CountedOutcome } from './attempt-tally';
+import { type ChannelDurations, Durations } from './durations';
+import { attemptChannel, EndedAttempt } from './ended-attempt';
 
 /** Timing of a send, in ms. */
 export interface SendTimes {
@@ -136,6 +25,25 @@ export interface SendTimes {
   readonly took: number;
   /** When the send ended, by `performance.now()`. */
   readonly endedAt: number;
+}
+
+/** What a worker reports about an attempt that has ended. */
+export interface AttemptReport {
+  readonly delivery: Delivery;
+  /** The number of the attempt, from 1. */
+  readonly attempt: number;
+  readonly outcome: CountedOutcome;
+  /** The kind of the error, or why the delivery was skipped. */
+  readonly kind: string | undefined;
+  /** Undefined if the delivery was not sent. */
+  readonly times: SendTimes | undefined;
+  /**
+   * Whether the channel has cancelled the delivery, such as a failed test. In a lane, that counts neither as failed nor
+   * against its receiver.
+   */
+  readonly isCancelled: boolean;
+  /** The time until the delivery is due again, if it is retried. */
+  readonly retryDelayMs: number | undefined;
 }
 
 /** A finished attempt whose outcome says something about its receiver, as subscribers get it. */
@@ -172,41 +80,6 @@ const logLevels = {
   failed: 'warn',
   lease_lost: 'warn',
 } as const satisfies Record<CountedOutcome, LogLevel>;
-
-/**
- * Outcomes of attempts, as counted by the metrics.
- *
- * @internal
- */
-export const countedOutcomes = ['succeeded', 'retried', 'failed', 'lease_lost'] as const;
-
-/** The outcome of an attempt, as metrics and logs name it. */
-export type CountedOutcome = (typeof countedOutcomes)[number];
-
-/**
- * Counts the attempts of this process by channel and outcome.
- *
- * @internal
- */
-export class AttemptTally {
-  /** The number of this process's attempts, by channel and outcome. */
-  private readonly counts = new Map<string, Record<CountedOutcome, number>>();
-
-  /** Counts one attempt of a channel. */
-  add(channel: string, outcome: CountedOutcome): void {
-    this.of(channel)[outcome] += 1;
-  }
-
-  /** The number of a channel's attempts for each outcome, since this tally was created. */
-  of(channel: string): Record<CountedOutcome, number> {
-    let counts = this.counts.get(channel);
-    if (!counts) {
-      counts = { succeeded: 0, retried: 0, failed: 0, lease_lost: 0 };
-      this.counts.set(channel, counts);
-    }
-    return counts;
-  }
-}
 
 /**
  * Counts, logs and publishes every ended attempt. It is called tens of thousands of times per second, so it creates an
@@ -258,23 +131,9 @@ export class AttemptObserver {
     await Promise.all(this.subscribers.map(async (subscriber) => subscriber.close?.()));
   }
 
-  /**
-   * Counts an ended attempt in the metrics, logs it, and passes it to subscribers.
-   *
-   * @param times `undefined` if the delivery was not sent
-   * @param isCancelled the channel cancelled the delivery, such as a failed test. In a lane, that counts neither as
-   *   failed nor against its receiver
-   * @param retryDelayMs the time until the delivery is due again, if it is retried
-   */
-  ended(
-    delivery: Delivery,
-    attempt: number,
-    outcome: CountedOutcome,
-    kind: string | undefined,
-    times: SendTimes | undefined,
-    isCancelled = false,
-    retryDelayMs?: number,
-  ): void {
+  /** Counts an ended attempt in the metrics, logs it, and passes it to subscribers. */
+  ended(report: AttemptReport): void {
+    const { delivery, outcome, times, isCancelled } = report;
     const isDropped = isCancelled && delivery.lane !== null;
     const isCounted = !isDropped || this.countsCancelled(delivery);
     if (isCounted) this.tally.add(delivery.channel, outcome);
@@ -282,8 +141,13 @@ export class AttemptObserver {
       const { waited, sent } = this.durationsOf(delivery.channel);
       waited.add(times.waited);
       sent.add(times.took);
-      if (isCounted) this.notifySubscribers(delivery, attempt, outcome, kind, times);
+      if (isCounted) this.notifySubscribers(report, times);
     }
+    this.logAndPublish(report);
+  }
+
+  /** Logs an attempt if the option `logAttempts` asks for that, and publishes it on the diagnostics channel. */
+  private logAndPublish({ delivery, attempt, outcome, kind, times, isCancelled, retryDelayMs }: AttemptReport): void {
     // `Logger.isLevelEnabled` can't be used here: in NestJS 11 it returns false unless log levels were set explicitly.
     const isLogged = this.isLogged(outcome);
     if (!isLogged && !this.diagnostics.hasSubscribers) return;
@@ -315,13 +179,7 @@ export class AttemptObserver {
    * Passes a send to the subscribers. It leaves out outcomes that say nothing about the receiver: those of a shutdown
    * or a lost lease, and deliveries that the channel skipped.
    */
-  private notifySubscribers(
-    delivery: Delivery,
-    attempt: number,
-    outcome: CountedOutcome,
-    kind: string | undefined,
-    times: SendTimes,
-  ): void {
+  private notifySubscribers({ delivery, attempt, outcome, kind }: AttemptReport, times: SendTimes): void {
     const isSkipped = outcome === 'succeeded' && isSkipReason(kind);
     if (outcome === 'lease_lost' || isSkipped || kind === shutdownKind) return;
     const { channel, lane, id } = delivery;
@@ -357,14 +215,6 @@ export class AttemptObserver {
     const { logAttempts } = this.queue.options;
     return logAttempts === 'all' || (logAttempts === 'unsuccessful' && outcome !== 'succeeded');
   }
-}
-
-/** The histograms of how long a channel's deliveries have waited, and how long their sends took. */
-export interface ChannelDurations {
-  /** The time from when a delivery was due to the start of its send. */
-  readonly waited: Durations;
-  /** Duration of the send. */
-  readonly sent: Durations;
 }
 
 /** The name of the handler that a delivery is for. Undefined if its channel has no handlers. */

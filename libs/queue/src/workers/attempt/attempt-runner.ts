@@ -6,7 +6,7 @@ import { hasPriority } from '../fairness/priorities';
 import { handlerRate } from '../../channels/rates/handler-rates';
 import { handlerSeatLimit } from '../limits/handler-seats';
 import { Call, type Slot } from '../send/call';
-import type { Shutdown } from '../send/send';
+import type { Shutdown } from '../send/shutdown';
 import { perSecondPerTenant } from '../tenant-rates/tenant-rate';
 import { TenantTurns } from '../tenant-rates/tenant-turns';
 import type { Waitlists } from '../tenant-rates/waitlists';

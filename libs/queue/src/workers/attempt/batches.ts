@@ -6,7 +6,7 @@ import { handlerTenantOf } from '../../core/delivery/handler-rows';
 import { committedEarlyKind } from '../../core/delivery/outcome';
 import { type Claim, databaseNow, isOrdered, type SendOutcome, storedTenantOf } from '../../core/delivery/row';
 import type { Call } from '../send/call';
-import type { Sent } from '../send/send';
+import type { Sent } from '../send/call-channel';
 import type { TenantTurns } from '../tenant-rates/tenant-turns';
 import type { CallResult } from './call-result';
 import { RetryRest } from './retry-rest';

@@ -3,7 +3,7 @@ import type { Outcome } from '../../core/delivery/outcome';
 import type { Claim } from '../../core/delivery/row';
 import type { BacklogWait } from '../../upkeep/incoming/backlog-check';
 import { detailsOf } from '../send/outcome-details';
-import type { Sent } from '../send/send';
+import type { Sent } from '../send/call-channel';
 import type { Settlement } from '../settle/decide-settlement';
 import type { SettleResult } from '../settle/settler';
 import type { SendTimes } from './attempt-observer';

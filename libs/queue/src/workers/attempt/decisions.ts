@@ -13,6 +13,7 @@ export interface Decision {
   readonly outcome: SendOutcome;
   readonly thrown: Thrown | undefined;
   readonly settlement: Settlement;
+  /** The shortest delay to which a catch-up may cut the retry. Undefined if the retry keeps its time. */
   readonly minDelayMs: number | undefined;
 }
 
@@ -35,27 +36,29 @@ export function decideAll(
     if (outcome.type === 'postponed') postponements.push({ claim, outcome });
     else {
       if (jitter === undefined || !sharesRetries(call)) jitter = Math.random();
-      decisions.push(decide(call, claim, index, result, jitter, isCatchingUp));
+      decisions.push(decide(call, result, { claim, index, jitter, isCatchingUp }));
     }
   }
   return { decisions, postponements };
 }
 
-/**
- * Decides the next state of one delivery of a call, by calling {@link decideSettlement} with the current times.
- *
- * @param index the claim's place in the call
- * @param jitter at least 0 and below 1
- * @param isCatchingUp whether the channel is catching up after an outage
- */
-export function decide(
-  call: Call,
-  claim: Claim,
-  index: number,
-  result: CallOutcomes,
-  jitter: number,
-  isCatchingUp: boolean,
-): Decision {
+/** Decides for the first delivery of a call whose attempt doesn't count. Only the hold that it asks for is applied. */
+export const decideUncounted = (call: Call, result: CallOutcomes): Decision =>
+  decide(call, result, { claim: call.first, index: 0, jitter: Math.random(), isCatchingUp: false });
+
+/** The delivery that {@link decide} is about, and what its backoff depends on. */
+interface DecisionInput {
+  readonly claim: Claim;
+  /** The claim's place in the call. */
+  readonly index: number;
+  /** At least 0 and below 1. */
+  readonly jitter: number;
+  /** Whether the channel is catching up after an outage. */
+  readonly isCatchingUp: boolean;
+}
+
+/** Decides the next state of one delivery of a call, by calling {@link decideSettlement} with the current times. */
+function decide(call: Call, result: CallOutcomes, { claim, index, jitter, isCatchingUp }: DecisionInput): Decision {
   const { outcomes, listedErrors, returning } = result;
   const outcome = outcomes[index]!;
   // A channel that has not returned may still be sending until the lease expires. After a shutdown, only its key waits

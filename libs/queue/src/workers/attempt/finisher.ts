@@ -8,7 +8,7 @@ import { tenantRateOf } from '../tenant-rates/tenant-rate';
 import type { TenantTurns } from '../tenant-rates/tenant-turns';
 import type { AfterCall, CallOutcomes, CallResult, FinishedDelivery } from './call-result';
 import { ClaimReturns, type Postponement } from './claim-returns';
-import { decide, decideAll, type Decision } from './decisions';
+import { decideAll, decideUncounted, type Decision } from './decisions';
 import { OutcomeWriter, type OutcomeWriterParts, type Workers } from './outcome-writer';
 import { RecentCatchUps } from './recent-catch-ups';
 import { holdsLanes, updateLaneHold } from './update-lane-hold';
@@ -102,7 +102,7 @@ export class Finisher {
 
   /** Requeues the deliveries of a failed call without counting the attempt, and holds the handler if it asks to. */
   private async returnUncounted(call: Call, result: CallOutcomes): Promise<void> {
-    await this.updateHold(call, [decide(call, call.first, 0, result, Math.random(), false)], result);
+    await this.updateHold(call, [decideUncounted(call, result)], result);
     await (result.returning ? this.returns.returnAfterLease(call) : this.returns.returnToPlace(call));
   }
 
@@ -121,7 +121,8 @@ export class Finisher {
     const { settlement } = decisions.reduce((longest, other) =>
       holdMsOf(other) > holdMsOf(longest) ? other : longest,
     );
-    updateLaneHold(this.parts.holds, channel, first, settlement, times, this.workers.isStopping());
+    const isStopping = this.workers.isStopping();
+    updateLaneHold(this.parts.holds, { channel, claim: first, settlement, tookMs: times?.took, isStopping });
     return undefined;
   }
 

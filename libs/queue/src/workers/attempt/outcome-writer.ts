@@ -17,6 +17,11 @@ import { InFlightCount } from './in-flight-count';
 
 /** How long the write of a success waits for the outcomes of other sends in flight, to share their commit. */
 const successGatherMs = 20;
+/** A success waits for a channel's `successBatchWaitMs` only if its lease lasts more than this many times as long. */
+const minLeaseToWaitRatio = 10;
+
+/** How long before the end of a lease an outcome that can't be written is given up: a tenth of it, up to a second. */
+const giveUpMarginMs = (leaseMs: number): number => Math.min(1_000, leaseMs / 10);
 
 /** The services and options that an {@link OutcomeWriter} needs. */
 export interface OutcomeWriterParts {
@@ -113,7 +118,7 @@ export class OutcomeWriter {
       thrown: describeThrown(decision.thrown, this.parts.errorDetails),
       startedAt: result.startedAt,
       took: handlerChannels.includes(channel.name) ? result.times?.took : undefined,
-      giveUpAt: lease.endsAt - Math.min(1_000, channel.lease / 10),
+      giveUpAt: lease.endsAt - giveUpMarginMs(channel.lease),
       chainLease: afterwards === 'chain' ? channel.lease : undefined,
       stillSending: isOrdered(claim) && result.returning !== undefined && lease.left() > 0,
       isInterrupted: outcome.type === 'interrupted',
@@ -130,8 +135,10 @@ export class OutcomeWriter {
   private maxSuccessWaitMs({ channel, lease }: Call, claim: Claim): number {
     if (isOrdered(claim)) return 0;
     const { successBatchWaitMs = 0 } = channel.instance[tuning] ?? {};
-    const waitsLong = claim.attempt === 1 && !this.workers.isStopping() && lease.left() > 10 * successBatchWaitMs;
-    return Math.max(waitsLong ? successBatchWaitMs : 0, this.workers.hasSeveralSends() ? successGatherMs : 0);
+    const hasLongLease = lease.left() > minLeaseToWaitRatio * successBatchWaitMs;
+    const waitsLong = claim.attempt === 1 && !this.workers.isStopping() && hasLongLease;
+    const sharedWaitMs = this.workers.hasSeveralSends() ? successGatherMs : 0;
+    return Math.max(waitsLong ? successBatchWaitMs : 0, sharedWaitMs);
   }
 
   /**
@@ -155,16 +162,22 @@ export class OutcomeWriter {
   ): void {
     if (written === 'unrecorded') return;
     const isCancelled = settlement.status === 'cancelled';
-    if (isCancelled && settlement.attempt.error === channel.instance[tuning]?.filteredKind) {
-      return this.parts.observer.mayFallDue?.();
-    }
+    const isFiltered = isCancelled && settlement.attempt.error === channel.instance[tuning]?.filteredKind;
+    if (isFiltered) return this.parts.observer.mayFallDue?.();
     const outcome = written === 'lost' ? 'lease_lost' : countedOutcomeByStatus[settlement.status];
-    const waited = result.startedAt - claim.wasDueAt / 1_000;
+    const wasDueAtMs = claim.wasDueAt / 1_000;
+    const waited = result.startedAt - wasDueAtMs;
     const waitedInAll = result.startedAt - deliveryTimeStartMs(claim.delivery, claim.waitingSince);
     const age = result.startedAt - claim.delivery.createdAt.getTime();
     const times = result.times && { waited, waitedInAll, age, took: result.times.took, endedAt: result.times.endedAt };
-    const error = settlement.attempt?.error;
-    const retryDelayMs = settlement.status === 'pending' ? settlement.dueIn : undefined;
-    this.parts.observer.ended(claim.delivery, claim.attempt, outcome, error, times, isCancelled, retryDelayMs);
+    this.parts.observer.ended({
+      delivery: claim.delivery,
+      attempt: claim.attempt,
+      outcome,
+      kind: settlement.attempt?.error,
+      times,
+      isCancelled,
+      retryDelayMs: settlement.status === 'pending' ? settlement.dueIn : undefined,
+    });
   }
 }

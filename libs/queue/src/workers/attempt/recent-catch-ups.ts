@@ -1,6 +1,3 @@
-// A catch-up keeps a weak receiver busy, which then refuses regular retries too. Their new backoff must not end them,
-// so one that would pass `maxAge` is cut to half of the time that is left. Each process does that for a minute after it
-// has run a moved retry of the channel.
 import { minuteMs } from '../../../../utils/src';
 import { type Claim, databaseNow } from '../../core/delivery/row';
 
@@ -10,6 +7,9 @@ const catchingUpMs = minuteMs;
 /**
  * Knows which channels are catching up after an outage. It learns that from the retries that this process runs, so it
  * also knows of the catch-ups of other processes. Lanes count together, because several handlers can share a receiver.
+ *
+ * A catch-up keeps a weak receiver busy, which then refuses regular retries too. Their new backoff must not end them,
+ * so `decideSettlement` shortens one that would pass `maxAge` while the channel is catching up.
  */
 export class RecentCatchUps {
   /** The `performance.now()` until which each channel counts as catching up. */
@@ -17,10 +17,13 @@ export class RecentCatchUps {
 
   /** Takes note of an attempt. Only a regular one counts that has come before the end of its random backoff. */
   add(claim: Claim): void {
-    if (claim.backoffDueAt === null || claim.plannedAt !== null || claim.backoffDueAt <= databaseNow(claim)) return;
+    const isRegular = claim.plannedAt === null;
+    const isEarly = claim.backoffDueAt !== null && claim.backoffDueAt > databaseNow(claim);
+    if (!isRegular || !isEarly) return;
     this.endsAt.set(claim.delivery.channel, performance.now() + catchingUpMs);
   }
 
+  /** Whether the channel counts as catching up now. */
   has(channel: string): boolean {
     const endsAt = this.endsAt.get(channel);
     return endsAt !== undefined && endsAt > performance.now();

@@ -1,7 +1,7 @@
 import { minuteMs } from '../../../../utils/src';
 import type { Channel } from '../../channels/registry/channel-registry';
 import type { LastChance, Probing } from '../../channels/pause/lane-holds';
-import { backoff } from '../settle/decide-settlement';
+import { backoff, longestBackoff } from '../settle/backoff';
 
 /**
  * Deliveries that expire within this time, or within a fifth of `maxAge` if that is shorter, are sent although their
@@ -28,7 +28,7 @@ function lastChanceTimes(maxAgeMs: number): LastChance {
  */
 export function probeSchedule(channel: Pick<Channel, 'maxAge' | 'sendTimeout' | 'retry' | 'lanes'>): Probing {
   const { maxAge, sendTimeout, retry, lanes } = channel;
-  const maxBackoffMs = Math.max(maxProbeBackoffMs, backoff(1, retry, 1));
+  const maxBackoffMs = Math.max(maxProbeBackoffMs, longestBackoff(1, retry));
   const waits = Array.from({ length: probeDelayCount }, (_, index) => {
     const backoffMs = Math.min(maxBackoffMs, backoff(index + 1, retry, Math.random()));
     const previousProbeMs = index === 0 ? 0 : sendTimeout;

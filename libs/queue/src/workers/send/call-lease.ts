@@ -8,6 +8,8 @@ const logger = new DeliveriesLogger();
 
 /** The shortest time between two renewals of a prolonged attempt's lease. */
 const minProlongedRenewalMs = 250;
+/** A renewal is due after one of this many parts of the time that is left, so that a failed one can be repeated. */
+const renewalsPerLease = 4;
 
 /** The claims that share a lease, and their channel with the settings of their lane. */
 interface LeasedCall {
@@ -32,6 +34,12 @@ export interface LeaseServices {
  * Tracks and renews the lease of one call, by this process's clock. A long attempt renews its lease instead of taking a
  * longer one, so that a crash is noticed just as soon. The first claim of a batch decides, because the others are
  * claimed later and renewed together with it.
+ *
+ * {@link keep} begins the renewals if the channel's time limit needs them, and {@link release} ends them. In between:
+ *
+ * - {@link startRenewing} begins them late, because a wait has made the attempt longer.
+ * - {@link prolong} continues them after the timeout.
+ * - {@link cover} replaces them with one long lease, for a transaction that must not see its row change.
  */
 export class Lease {
   /** Whether the first delivery is known to be cancelled or taken over. */
@@ -87,7 +95,7 @@ export class Lease {
     this.onLost = onLost;
     if (!this.isProlonged && !this.mayBeOutlasted) return;
     const minDelayMs = this.isProlonged ? minProlongedRenewalMs : 0;
-    const delayMs = Math.max(minDelayMs, Math.min(this.left(), this.channel.lease) / 4);
+    const delayMs = Math.max(minDelayMs, Math.min(this.left(), this.channel.lease) / renewalsPerLease);
     this.renewalTimer = setTimeout(() => {
       this.renewing = this.renew(onLost);
     }, delayMs);
@@ -141,10 +149,11 @@ export class Lease {
   reportLate(): void {
     const { name, sendTimeout, declared } = this.channel;
     if (declared?.endsAtTimeout) return;
+    const secondsLeft = Math.max(0, Math.floor(this.left() / 1_000) - 1);
+    const source = declared ? ` in ${describeSettingSource(declared, 'sendTimeout')}` : '';
     logger.warn(
       `${declared?.title ?? `Channel "${name}"`} is still running delivery ${this.call.first.delivery.id} after its timeout of ${sendTimeout} ms. ` +
-        `Its result counts if it returns within ${Math.max(0, Math.floor(this.left() / 1_000) - 1)} s. Raise sendTimeout` +
-        `${declared ? ` in ${describeSettingSource(declared, 'sendTimeout')}` : ''}, or pass its signal to what it waits for.`,
+        `Its result counts if it returns within ${secondsLeft} s. Raise sendTimeout${source}, or pass its signal to what it waits for.`,
     );
   }
 
@@ -166,10 +175,12 @@ export class Lease {
       this.renewedAt = askedAt;
       if (hadExpired && this.services.onRegained) isRenewed = await this.services.onRegained();
     }
-    if (this.renewalTimer === undefined) return;
+    const isReleased = this.renewalTimer === undefined;
+    if (isReleased) return;
     // Without an answer, the attempt gives up before another worker can take over. A prolonged one goes on, because
     // giving up would not stop its work.
-    const mayContinue = isRenewed ?? (this.isProlonged || this.left() > this.channel.lease / 10);
+    const isInLastTenth = this.left() <= this.channel.lease / 10;
+    const mayContinue = isRenewed ?? (this.isProlonged || !isInLastTenth);
     if (mayContinue) this.keep(onLost);
     else onLost();
   }

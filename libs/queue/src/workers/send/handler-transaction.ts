@@ -1,6 +1,3 @@
-// At the timeout, the connection is closed or the handle is revoked before the rollback. Several clients run a
-// statement that is sent during or after a rollback outside the transaction, where it would commit. A pool of `pg`
-// without an error listener doesn't survive a closed connection.
 import { withTimeout } from '../../../../utils/src';
 import type { Attempt } from '../../core/delivery/delivery';
 import { claimLostKind, committedEarlyKind, failed, type Outcome, retry } from '../../core/delivery/outcome';
@@ -60,7 +57,14 @@ interface Progress {
 /** How a handler's transaction has ended. It has no `error` after a commit. */
 type TransactionEnd = { readonly error?: unknown };
 
-/** Runs a handler in one transaction, writes its success there, and ends that transaction if the attempt is aborted. */
+/**
+ * Runs a handler in one transaction, writes its success there, and ends that transaction if the attempt is aborted.
+ * {@link runInTransaction} has the steps between BEGIN and COMMIT, and {@link run} turns their end into an outcome.
+ *
+ * At the timeout, the connection is closed or the handle is revoked before the rollback. Several clients run a
+ * statement that is sent during or after a rollback outside the transaction, where it would commit. A pool of `pg`
+ * without an error listener doesn't survive a closed connection.
+ */
 export class HandlerTransaction {
   private readonly call: Call;
   /** The call's output before the handler, to which each run of the transaction returns. */
@@ -84,16 +88,18 @@ export class HandlerTransaction {
     const end = await this.runUntilEnd();
     const { decision } = this.progress;
     if (decision?.to === 'restart') return 'restart';
+    // The writes were committed without the success, so a retry would repeat them.
     if (decision?.to !== 'commit' && (await guard.isCommitted())) return failed(committedEarlyKind);
     if (!('error' in end)) return decision!.outcome;
     // After a timeout of the attempt, the server may have applied our own limit.
     if (!attempt.signal.aborted) reportServerTimeout(call.first.delivery.lane!, end.error, guard.connectionError);
+    // If the module has decided to roll back, it has thrown to do so, and its outcome counts instead of the error.
     if (decision?.to !== 'roll back') throw end.error;
     return decision.outcome;
   }
 
   /** Whether the application's option `transaction` opens the transaction. */
-  private get hasOption(): boolean {
+  private get isOpenedByOption(): boolean {
     return this.parts.queue.options.transaction !== undefined;
   }
 
@@ -105,7 +111,7 @@ export class HandlerTransaction {
     stopped.catch(() => undefined);
     const ended = this.parts.opener
       .open((tx, scope) => Promise.race([this.runInTransaction(tx, scope), stopped]), {
-        isolation: this.hasOption ? undefined : this.isolation,
+        isolation: this.isOpenedByOption ? undefined : this.isolation,
         timeout: Math.ceil(attempt.remaining()) + serverMarginMs,
         onConnection: (connection) => guard.watch(connection),
       })
@@ -166,7 +172,9 @@ export class HandlerTransaction {
   /** Sets the handler's isolation level, or rolls back for a restart if the application has chosen a higher one. */
   private async applyIsolation(statements: StatementTracker): Promise<void> {
     const { isolation } = this;
-    if (isolation && this.hasOption) await statements.client.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`, []);
+    if (isolation && this.isOpenedByOption) {
+      await statements.client.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`, []);
+    }
     if (!isolation && this.call.lease.renews && (await this.isOpenedWithSnapshot(statements))) {
       this.progress = { isEnding: true, decision: { to: 'restart' } };
       throw new RollBack();
@@ -178,7 +186,7 @@ export class HandlerTransaction {
    * `TransactionHost` may have chosen the level, and may have taken the snapshot already.
    */
   private async isOpenedWithSnapshot({ client }: StatementTracker): Promise<boolean> {
-    if (this.parts.queue.applicationPool && !this.hasOption) return false;
+    if (this.parts.queue.applicationPool && !this.isOpenedByOption) return false;
     const columns = ['transaction_isolation'];
     const [level] = textColumns(await client.query('SHOW transaction_isolation', [], undefined, columns), columns);
     return typeof level === 'string' && snapshotIsolationPattern.test(level);

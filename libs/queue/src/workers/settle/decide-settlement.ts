@@ -1,10 +1,10 @@
-// A retry that fails again returns to `backoff_due_at`. A new, longer backoff could pass its `maxAge`, and end it
-// before the attempt that it would have had. For the same reason, a later backoff that would pass `maxAge` is drawn
-// without the doubling that early attempts have caused.
-import { milliseconds } from '../../../../options/src';
+// Decides what becomes of a delivery after an attempt: whether it has ended or is retried, when, and whether its lane is
+// held. Begin reading at `decideSettlement`.
 import { hourMs, minuteMs } from '../../../../utils/src';
-import { copyDeferredKind, copyLostReason, type Outcome, type RetryAfter } from '../../core/delivery/outcome';
+import { copyDeferredKind, copyLostReason, type Outcome } from '../../core/delivery/outcome';
 import type { AttemptOutcome, DeliveryStatus } from '../../core/delivery/delivery';
+import { backoff, type BackoffBounds, isDelayList, longestBackoff, type RetryDelays, shortestBackoff } from './backoff';
+import { retryAfterMs } from './retry-after';
 
 /** The times on which the next state of a delivery depends, all by the database's clock. */
 export interface SettlementAges {
@@ -34,7 +34,7 @@ export interface SettlementLimits {
   readonly maxAge: number;
   /** Maximum number of attempts; undefined if only `maxAge` limits them. */
   readonly maxAttempts: number | undefined;
-  readonly retry: BackoffBounds | readonly number[];
+  readonly retry: RetryDelays;
 }
 
 /** The outcome of an attempt that a shutdown has aborted. The delivery is retried without backoff. */
@@ -143,17 +143,20 @@ function decideRetry(
 
   const backoffMs = restOfBackoff(attempt, ages, limits) ?? drawBackoff(attempt, ages, limits, random);
   const dueIn = Math.max(backoffMs, requestedDelayMs, ages.busyFor ?? 0);
-  const grownHoldMs = Math.max(dueIn, Math.min(backoff(Infinity, limits.retry, 1), maxGrownHoldMs));
+  const grownHoldMs = Math.max(dueIn, Math.min(longestBackoff(Infinity, limits.retry), maxGrownHoldMs));
   const hold = {
     ...(pauseMs > 0 && { holdLaneFor: Math.min(pauseMs, dueIn, maxHoldMs) }),
     ...(isBareRateLimit && { holdLaneUpTo: Math.min(grownHoldMs, maxHoldMs) }),
   };
+
   const isOutOfAttempts =
     attempt >= (limits.maxAttempts ?? Infinity) || (isDelayList(limits.retry) && attempt > limits.retry.length);
   const isOnlyForCopies = kind === copyDeferredKind;
   const maxAge = isOnlyForCopies ? limits.maxAge * copiesShareOfMaxAge : limits.maxAge;
   const isTooLate = ages.sinceAccepted + dueIn > maxAge || dueIn > (ages.untilDeadline ?? Infinity);
   if (isOnlyForCopies && (isOutOfAttempts || isTooLate)) return successWithLostCopy;
+
+  // A delivery that expires before its retry stays pending until then, so that its channel skips it.
   const { untilExpiry = Infinity } = ages;
   const expiresFirst = untilExpiry <= (isOutOfAttempts ? 0 : dueIn);
   if (expiresFirst) {
@@ -171,7 +174,7 @@ function decideRetry(
  */
 function restOfBackoff(attempt: number, ages: SettlementAges, { retry }: SettlementLimits): number | undefined {
   const restMs = ages.untilBackoffEnd ?? -Infinity;
-  return restMs >= backoff(attempt, retry, 0) && restMs <= backoff(attempt, retry, 1) ? restMs : undefined;
+  return restMs >= shortestBackoff(attempt, retry) && restMs <= longestBackoff(attempt, retry) ? restMs : undefined;
 }
 
 /**
@@ -185,7 +188,7 @@ function drawBackoff(attempt: number, ages: SettlementAges, limits: SettlementLi
   const drawnMs = backoff(attempt, limits.retry, random);
   const leftMs = Math.min(limits.maxAge - ages.sinceAccepted, ages.untilDeadline ?? Infinity);
   if (drawnMs <= leftMs || !movableBackoffOf(limits)) return drawnMs;
-  if (ages.isCatchingUp) return Math.max(backoff(attempt, limits.retry, 0), leftMs / 2);
+  if (ages.isCatchingUp) return Math.max(shortestBackoff(attempt, limits.retry), leftMs / 2);
   // A stored row can have more early attempts than attempts since its last retry.
   return backoff(Math.max(1, attempt - (ages.earlyAttempts ?? 0)), limits.retry, random);
 }
@@ -207,7 +210,7 @@ export function minRetryDelayMs(
   if (!bounds || outcome.type !== 'retry') return undefined;
   const requestedDelayMs = retryAfterMs(outcome.retryAfter, ages.now) ?? 0;
   if (requestedDelayMs >= bounds.max) return undefined;
-  return Math.max(backoff(1, bounds, 0), requestedDelayMs, ages.busyFor ?? 0);
+  return Math.max(shortestBackoff(1, bounds), requestedDelayMs, ages.busyFor ?? 0);
 }
 
 /**
@@ -220,140 +223,4 @@ function afterExtraAttempt(error: string, pauseMs: number, untilPlannedMs: numbe
   const dueIn = Math.max(0, untilPlannedMs);
   const holdLaneFor = Math.min(pauseMs, dueIn, maxHoldMs);
   return { status: 'pending', attempt: { outcome: 'retried', error }, dueIn, ...(holdLaneFor > 0 && { holdLaneFor }) };
-}
-
-/** The bounds of a channel's retries, in ms. */
-interface BackoffBounds {
-  /** Longest delay after the first attempt. */
-  readonly first: number;
-  /** Upper limit of the longest delay, which doubles with each attempt. */
-  readonly max: number;
-}
-
-/** Whether `retry` is a list of delays, and not bounds. `Array.isArray` doesn't narrow a readonly list. */
-const isDelayList = (retry: SettlementLimits['retry']): retry is readonly number[] => Array.isArray(retry);
-
-/**
- * The delay before the next attempt, in ms: random, up to a bound that doubles with each attempt, and at least a tenth
- * of the first bound. The full jitter keeps deliveries that failed together from being retried together. With a list,
- * it is the delay of this attempt, up to 10 % shorter or longer.
- *
- * @param attempt number of the failed attempt, from 1, counted from the last operator retry
- * @param random at least 0 and below 1
- */
-export function backoff(attempt: number, retry: SettlementLimits['retry'], random: number): number {
-  if (isDelayList(retry)) return (retry[attempt - 1] ?? retry.at(-1)!) * (0.9 + random / 5);
-  const { first, max } = retry;
-  const bound = Math.min(max, first * 2 ** (attempt - 1));
-  const floor = Math.min(first / 10, bound);
-  return floor + random * (bound - floor);
-}
-
-/** The names of the months in HTTP dates. */
-const monthNames = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
-/** A regular expression that captures the month of an HTTP date. */
-const monthPattern = `(${monthNames.join('|')})`;
-/** A regular expression that captures the hour, minute and second of an HTTP date. */
-const timePattern = String.raw`(\d{2}):(\d{2}):(\d{2})`;
-/** Matches the preferred format of HTTP dates, such as `Sun, 06 Nov 1994 08:49:37 GMT`. */
-const imfFixdatePattern = new RegExp(
-  String.raw`^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun), (\d{2}) ${monthPattern} (\d{4}) ${timePattern} GMT$`,
-);
-/** Matches an obsolete format of HTTP dates, such as `Sunday, 06-Nov-94 08:49:37 GMT`. */
-const rfc850Pattern = new RegExp(
-  String.raw`^(?:Mon|Tues|Wednes|Thurs|Fri|Satur|Sun)day, (\d{2})-${monthPattern}-(\d{2}) ${timePattern} GMT$`,
-);
-/** Matches the obsolete format of HTTP dates from C's `asctime`, such as `Sun Nov 6 08:49:37 1994`. */
-const asctimePattern = new RegExp(
-  String.raw`^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) ${monthPattern} ([ \d]\d) ${timePattern} (\d{4})$`,
-);
-
-/** Matches the end of a duration with a unit. A bare number in a text is a header's seconds. */
-const unitPattern = /[a-z]\s*$/i;
-
-/**
- * The delay that an outcome's `retryAfter` asks for, in ms; undefined if it is missing or invalid. It is a number of
- * ms, a `Retry-After` header, or a duration such as `10m`.
- *
- * @param now the database's clock, in ms since 1970
- */
-export function retryAfterMs(value: RetryAfter | undefined, now: number): number | undefined {
-  if (typeof value === 'number') return Number.isFinite(value) && value >= 0 ? value : undefined;
-  const durationMs = typeof value === 'string' && unitPattern.test(value) ? milliseconds(value) : undefined;
-  return durationMs ?? retryAfterHeaderMs(value, now);
-}
-
-/**
- * The delay that a `Retry-After` header asks for, in ms; undefined if it is missing or invalid.
- *
- * RFC 9110, section 10.2.3: whole seconds, or a date in any of the three formats of section 5.6.7. Ignored: empty and
- * unparsable values, negative numbers, dates that are past or don't exist, and several header lines, since it is
- * unclear which one applies.
- *
- * @param now the database's clock, in ms since 1970
- */
-export function retryAfterHeaderMs(value: Exclude<RetryAfter, number> | undefined, now: number): number | undefined {
-  if (Array.isArray(value) && value.length !== 1) return undefined;
-  const field: unknown = Array.isArray(value) ? value[0] : value;
-  if (typeof field !== 'string') return undefined;
-  const text = field.replace(/^[ \t]+|[ \t]+$/g, '');
-  if (/^\d+$/.test(text)) return Math.min(Number(text) * 1_000, Number.MAX_SAFE_INTEGER);
-  const date = parseHttpDate(text, now);
-  return date !== undefined && date > now ? date - now : undefined;
-}
-
-/**
- * Parses an HTTP date into ms since 1970. `Date.parse` would also accept other formats, some of them in the time zone
- * of this machine.
- */
-function parseHttpDate(text: string, now: number): number | undefined {
-  const imfMatch = imfFixdatePattern.exec(text);
-  if (imfMatch) {
-    const [, day, monthName, year, ...clock] = imfMatch;
-    return toEpochMs(Number(year), monthName, Number(day), clock);
-  }
-  const rfc850Match = rfc850Pattern.exec(text);
-  if (rfc850Match) {
-    const [, day, monthName, shortYear, ...clock] = rfc850Match;
-    return toEpochMs(fullYear(Number(shortYear), now), monthName, Number(day), clock);
-  }
-  const asctimeMatch = asctimePattern.exec(text);
-  if (asctimeMatch) {
-    const [, monthName, day, hour, minute, second, year] = asctimeMatch;
-    return toEpochMs(Number(year), monthName, Number(day), [hour, minute, second]);
-  }
-  return undefined;
-}
-
-/**
- * Adds the century to a two-digit year. By RFC 9110, section 5.6.7, one that seems more than 50 years ahead is the
- * latest past year with those digits.
- */
-function fullYear(shortYear: number, now: number): number {
-  const thisYear = new Date(now).getUTCFullYear();
-  const year = thisYear - (thisYear % 100) + shortYear;
-  return year > thisYear + 50 ? year - 100 : year;
-}
-
-/**
- * Converts the parts of a date in UTC to ms since 1970. Undefined if that date or time doesn't exist.
- *
- * @param clock the digits of the hour, minute and second
- */
-function toEpochMs(
-  year: number,
-  monthName: string | undefined,
-  day: number,
-  clock: readonly (string | undefined)[],
-): number | undefined {
-  const hour = Number(clock[0]);
-  const minute = Number(clock[1]);
-  const second = Number(clock[2]);
-  // The grammar allows 60 for a leap second, which is treated as the next second.
-  if (hour > 23 || minute > 59 || second > 60) return undefined;
-  const monthIndex = monthNames.findIndex((name) => name === monthName);
-  const midnight = new Date(0).setUTCFullYear(year, monthIndex, day);
-  // `Date` turns 31 April into 1 May. Reject dates that don't exist.
-  if (new Date(midnight).getUTCDate() !== day) return undefined;
-  return midnight + ((hour * 60 + minute) * 60 + second) * 1_000;
 }

@@ -16,6 +16,8 @@ const maxRetryDelayMs = 3_000;
 const storedPerToleratedRefusal = 4;
 /** The workers always stop claiming if the outcomes of more deliveries than this are refused. */
 const maxToleratedRefusals = 10;
+/** A round of writes ends after this many refusals in a row, because each costs the server a new connection. */
+const maxRefusalsInRow = 2;
 
 /**
  * The outcomes that PostgreSQL has refused for lack of a resource, such as disk space. They exist only in this process,
@@ -70,17 +72,16 @@ export class UnstoredOutcomes<Entry extends UnstoredEntry> {
       // If a round has stored anything, the shortage may have ended after it refused the rest.
       let hasStored = true;
       while (hasStored) hasStored = await this.writeRound();
-      const wasHolding = this.suspendsWorkers;
+      const wasSuspending = this.suspendsWorkers;
       this.suspendsWorkers = this.areTooMany();
-      if (wasHolding && !this.suspendsWorkers) this.onRelease?.();
+      if (wasSuspending && !this.suspendsWorkers) this.onRelease?.();
       delayMs = Math.min(maxRetryDelayMs, delayMs * 2);
     }
     this.isRetrying = false;
   }
 
   /**
-   * Tries to write all refused outcomes together, and then one by one. It stops when two in a row are refused, because
-   * each refusal costs the server a new connection.
+   * Tries to write all refused outcomes together, and then one by one.
    *
    * @returns whether it has stored one of those that it tried one by one
    */
@@ -93,7 +94,7 @@ export class UnstoredOutcomes<Entry extends UnstoredEntry> {
       const isDone = await this.tryToWrite([entry]);
       hasStored ||= isDone;
       refusals = isDone ? 0 : refusals + 1;
-      if (refusals === 2) break;
+      if (refusals === maxRefusalsInRow) break;
     }
     return hasStored;
   }

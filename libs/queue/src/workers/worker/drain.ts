@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Channel } from '../../channels/registry/channel-registry';
 import type { Preparer } from '../../upkeep/incoming/preparer';
-import { type AttemptObserver, AttemptTally } from '../attempt/attempt-observer';
+import type { AttemptReport } from '../attempt/attempt-observer';
+import { AttemptTally } from '../attempt/attempt-tally';
 import type { HandlerSeats } from '../limits/handler-seats';
 import { Turns } from '../fairness/turns';
 import { RateHolds } from './rate-holds';
@@ -50,10 +51,10 @@ export class Drain {
     private readonly preparer: Preparer,
     private readonly unfinishedTurns: Map<string, Turns>,
   ) {
-    const ended: AttemptObserver['ended'] = (delivery, attempt, outcome, ...details) => {
-      this.tally.add(delivery.channel, outcome);
+    const ended = (report: AttemptReport): void => {
+      this.tally.add(report.delivery.channel, report.outcome);
       this.mayHaveDueWork = true;
-      parts.observer.ended(delivery, attempt, outcome, ...details);
+      parts.observer.ended(report);
     };
     // A hold can begin and end between two idle checks, and a filtered delivery can make another one due.
     const mayFallDue = (): void => {
@@ -110,39 +111,57 @@ export class Drain {
 
   /** Keeps the workers claiming. Returns true once nothing is due, and false if the drain was ended earlier. */
   private async sendUntilIdle({ signal, expectsMore }: DrainLimits): Promise<boolean> {
-    const { workers } = this;
     let polledAt = performance.now();
     while (!signal.aborted && !this.isInterrupted) {
-      const backloggedWorkers = workers.forChannel().filter((worker) => worker.isIdle && worker.lanes.hasBacklog);
-      // A lane that is held for a moment, such as one with a rate limit, has more to send. So has a handler that waits
-      // for a seat, or for transactions that the permanent workers or another drain have.
-      const holdEndsSoon =
-        this.rateHolds.isWaiting ||
-        workers.runner.isTurnComing ||
-        workers.channels.some((name) => this.parts.holds.hasShortHold(name));
-      const mustWait = expectsMore() || this.seats.isWaiting || holdEndsSoon || backloggedWorkers.length > 0;
+      const workers = this.workers.forChannel();
+      const backloggedWorkers = workers.filter((worker) => worker.isIdle && worker.lanes.hasBacklog);
+      const mustWait = expectsMore() || this.waitsForLimit || backloggedWorkers.length > 0;
       this.mayHaveDueWork ||= mustWait;
-      if (!mustWait && workers.forChannel().every((worker) => worker.isIdle)) {
-        await workers.runner.whenOutcomesWritten();
-        await this.parts.holds.waitForWrites();
-        await this.prepareIncoming();
-        if (!this.mayHaveDueWork && (await this.rateHolds.maySendSoon())) this.mayHaveDueWork = true;
+      if (!mustWait && workers.every((worker) => worker.isIdle)) {
+        await this.lookForDueWork();
         if (signal.aborted) break;
         if (!this.mayHaveDueWork) return true;
-        this.mayHaveDueWork = false;
-        this.rateHolds.clearSkipped();
-        for (const name of workers.channels) workers.idlest(name)?.wake();
+        this.scanEverything();
       } else if (this.hasIncoming || performance.now() - polledAt >= pollIntervalMs) {
         await this.prepareIncoming();
         polledAt = performance.now();
-        for (const name of workers.channels) void workers.idlest(name)?.poll();
+        for (const name of this.workers.channels) void this.workers.idlest(name)?.poll();
         // Only a scan shows that other workers have taken the deliveries.
         for (const worker of backloggedWorkers) worker.wake();
       }
-      // The solo gate wakes only the permanent workers when it opens.
-      for (const worker of workers.forChannel()) worker.wake([]);
+      this.resumeClaims();
       await sleep(idleCheckIntervalMs, undefined, { signal }).catch(() => undefined);
     }
     return false;
+  }
+
+  /** Whether deliveries wait only for a moment: for a seat, a permit under a rate limit, or the end of a short hold. */
+  private get waitsForLimit(): boolean {
+    const { workers, seats, rateHolds } = this;
+    const hasShortHold = workers.channels.some((name) => this.parts.holds.hasShortHold(name));
+    return seats.isWaiting || rateHolds.isWaiting || workers.runner.isTurnComing || hasShortHold;
+  }
+
+  /** Finishes all that can still make a delivery due while the workers are idle, and updates {@link mayHaveDueWork}. */
+  private async lookForDueWork(): Promise<void> {
+    await this.workers.runner.whenOutcomesWritten();
+    await this.parts.holds.waitForWrites();
+    await this.prepareIncoming();
+    if (!this.mayHaveDueWork && (await this.rateHolds.maySendSoon())) this.mayHaveDueWork = true;
+  }
+
+  /**
+   * Lets the workers make the claims that they have planned, without asking for another scan. The solo gate wakes only
+   * the permanent workers when it opens.
+   */
+  private resumeClaims(): void {
+    for (const worker of this.workers.forChannel()) worker.wake([]);
+  }
+
+  /** Makes a worker of each channel scan all paths. The drain ends if these scans lead to nothing. */
+  private scanEverything(): void {
+    this.mayHaveDueWork = false;
+    this.rateHolds.clearSkipped();
+    for (const name of this.workers.channels) this.workers.idlest(name)?.wake();
   }
 }

@@ -3,7 +3,7 @@ import { withTimeout } from '../../../../utils/src';
 import type { Channel } from '../../channels/registry/channel-registry';
 import type { ClaimPath } from '../../core/delivery/row';
 import { abortGraceMs } from '../send/attempt-in-flight';
-import { Shutdown } from '../send/send';
+import { Shutdown } from '../send/shutdown';
 import type { WakeUps } from '../../database/wake-up/wake-ups';
 import { AttemptRunner } from '../attempt/attempt-runner';
 import { ChannelWorker } from './channel-worker';
