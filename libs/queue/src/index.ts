@@ -379,7 +379,7 @@ export { durationBounds, Durations } from './workers/attempt/durations';
 export { deliveryTimeStartMs } from './workers/attempt/delivery-time';
 export type { DeliveredByHand } from './workers/attempt/call-result';
 export { maxBriefHoldMs } from './workers/attempt/claim-returns';
-export { awaitsRandomBackoff } from './workers/catch-up/catch-up.sql';
+export { awaitsRandomBackoff } from './workers/catch-up/earliest-retry.sql';
 export { CatchUps } from './workers/catch-up/catch-ups';
 export type { EndedOutage } from './workers/catch-up/outage-catch-up';
 export { minCrashesToSendAlone } from './workers/limits/solo-gate';

@@ -153,7 +153,7 @@ export class AttemptRunner {
   /** Admits, performs and finishes a call, whether it has one delivery or many. Never rejects. */
   private async run(call: Call, afterwards: AfterCall): Promise<FinishedDelivery[]> {
     const refusal = await this.admission.admit(call);
-    const waitlistMoved = refusal ? undefined : this.turns.callNext(call);
+    const waitlistMoved = refusal ? undefined : this.turns.moveUpBehind(call);
     const result = refusal ?? (await this.performer.perform(call));
     if (waitlistMoved) await waitlistMoved;
     this.admission.release(call, result);

@@ -3,14 +3,10 @@ import { toArrayLiteral } from '../../core/delivery/row';
 import { BatchLoader } from '../../database/connections/batch-loader';
 import type { SqlRunner, ValuesOf } from '../../database/connections/named-sql';
 import type { OwnDatabase } from '../../database/connections/own-database';
-import {
-  type FindRetriesSql,
-  lateSuccessesSql,
-  markCatchingUpSql,
-  releaseRetriesSql,
-  type RetryProgress,
-  retryProgressSql,
-} from './catch-up.sql';
+import { markCatchingUpSql } from './marks.sql';
+import { lateSuccessesSql } from './late-successes.sql';
+import { releaseRetriesSql, type RetryProgress, retryProgressSql } from './release-retries.sql';
+import type { FindRetriesSql } from './find-retries.sql';
 
 /** The timeout of each statement of a catch-up. */
 const statementTimeoutMs = 10 * secondMs;

@@ -1,5 +1,3 @@
-// Three failures in a row stop a catch-up, and not one. The oldest retries are the likeliest to be bad payloads. A
-// success in this process resumes it, with the retries that have the fewest attempts.
 import type { CatchUpStore } from './catch-up-store';
 import type { Marks } from './marks';
 import { Stops } from './stops';
@@ -26,6 +24,7 @@ export interface CatchUpReceiver {
 export abstract class CatchUp {
   /** When the next step is due. */
   nextStepAt = performance.now();
+  /** When the catch-up ends at the latest. By then, the retries have become due by themselves. */
   protected endsAt: number;
 
   constructor(

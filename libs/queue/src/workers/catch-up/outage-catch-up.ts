@@ -1,5 +1,3 @@
-// Round n frees only deliveries with fewer than n `early_attempts`. So a bad payload comes early once in its life, and
-// at most four times if other retries succeed beside it. An operator's retry resets the count.
 import { secondMs } from '../../../../utils/src';
 import { CatchUp, type CatchUpParts, type CatchUpReceiver } from './catch-up';
 import { MovableRetries } from './movable-retries';
@@ -27,6 +25,9 @@ export interface EndedOutage {
  * Frees the retries that the outage of a receiver has left. A round that had a success is followed by another, for the
  * retries that have failed meanwhile. Attempts that hung when the outage ended fail only at their timeout, so the first
  * round is repeated then.
+ *
+ * Round n frees only deliveries with fewer than n `early_attempts`. So a bad payload comes early once in its life, and
+ * at most four times if other retries succeed beside it. An operator's retry resets the count.
  */
 export class OutageCatchUp extends CatchUp {
   /** Undefined between two passes. */
@@ -72,6 +73,7 @@ export class OutageCatchUp extends CatchUp {
     return releasedCount;
   }
 
+  /** Begins the pass of the next round if that is due, and otherwise repeats the first round for attempts that hung. */
   private beginPass(): Pass {
     const now = performance.now();
     const isNewRound = now >= this.nextRoundAt;
@@ -81,6 +83,7 @@ export class OutageCatchUp extends CatchUp {
     }
     if (now >= this.hungEndAt) this.hungEndAt = Infinity;
     const round = isNewRound ? this.round : 1;
+    // Later rounds also take the retries that have failed since the outage ended.
     const until = round === 1 ? this.outage.until : 'infinity';
     const filter = { ...this.outage, until, round, error: null, tenants: null } as const;
     return new Pass(this.parts.store, new MovableRetries(this.parts, filter, this.receiver.maxDelayMs), this.stops);
@@ -90,7 +93,8 @@ export class OutageCatchUp extends CatchUp {
   private async planNextPass({ hasSucceeded }: Pass): Promise<void> {
     this.pass = undefined;
     const delayMs = roundDelaysMs[this.round - 1];
-    if (hasSucceeded && delayMs !== undefined && this.nextRoundAt === Infinity) {
+    const isRoundPlanned = this.nextRoundAt !== Infinity;
+    if (hasSucceeded && delayMs !== undefined && !isRoundPlanned) {
       const now = performance.now();
       const latestAt = Math.max(this.deploymentEndsAt, now + roundDelaysMs[0]);
       this.nextRoundAt = Math.min(now + delayMs, latestAt);

@@ -3,6 +3,7 @@ import type { CatchUpStore } from './catch-up-store';
 import type { MovableRetries } from './movable-retries';
 import { Portions, type ProgressCounts } from './portions';
 import type { Stops } from './stops';
+import type { RetryProgress } from './release-retries.sql';
 
 /**
  * The time between two steps of a first round while the workers take the retries. It grows by as much with each round,
@@ -57,6 +58,7 @@ export class Pass {
     if (this.isStopped) return 0;
     const counts = await this.readProgress();
     this.hasSucceeded ||= counts.succeeded > 0;
+    // This counts the failures, so it can stop the pass.
     const size = this.portions.next(counts);
     this.isSucceeding = !this.isStopped && (this.isSucceeding || counts.succeeded > 0);
     this.stops.addSuccesses(counts.succeeded);
@@ -70,12 +72,17 @@ export class Pass {
     for (const { id, attempts } of released) this.unfinished.set(id, attempts);
     this.portions.add(released.length);
 
-    const waitsForWorkers = size === 0 && counts.waiting + counts.delayed > 0 && counts.running === 0;
-    const hasProgress = released.length + counts.succeeded + counts.failed > 0;
+    this.adjustInterval(counts, size, released.length);
+    return released.length;
+  }
+
+  /** Doubles the time until the next step while the pass can only wait, and resets it as soon as anything moves. */
+  private adjustInterval(counts: ProgressCounts, portionSize: number, releasedCount: number): void {
+    const waitsForWorkers = portionSize === 0 && counts.waiting + counts.delayed > 0 && counts.running === 0;
+    const hasProgress = releasedCount + counts.succeeded + counts.failed > 0;
     const isStalled = !hasProgress && (waitsForWorkers || this.hasReleasedAll || this.retries.waitsForRest);
     const usualMs = this.retries.filter.round * stepIntervalMs;
     this.intervalMs = isStalled ? Math.min(2 * this.intervalMs, maxStepIntervalMs) : usualMs;
-    return released.length;
   }
 
   /** Counts the released retries by their state, and forgets those that have ended. */
@@ -85,10 +92,14 @@ export class Pass {
     const retries = Array.from(this.unfinished, ([id, attempts]) => ({ id, attempts }));
     for (const [index, progress] of (await this.store.progress.load(retries)).entries()) {
       counts[progress] += 1;
-      const isAwaited =
-        progress === 'delayed' ? !this.hasReleasedAll : progress === 'waiting' || progress === 'running';
-      if (!isAwaited) this.unfinished.delete(retries[index]!.id);
+      if (!this.waitsFor(progress)) this.unfinished.delete(retries[index]!.id);
     }
     return counts;
+  }
+
+  /** Whether the pass keeps watching a retry. A delayed one limits the next portions, but doesn't put off the end. */
+  private waitsFor(progress: RetryProgress): boolean {
+    if (progress === 'delayed') return !this.hasReleasedAll;
+    return progress === 'waiting' || progress === 'running';
   }
 }

@@ -1,4 +1,4 @@
-import type { RetryProgress } from './catch-up.sql';
+import type { RetryProgress } from './release-retries.sql';
 
 /** How many released retries may be unfinished before any has succeeded. */
 const firstWindow = 10;

@@ -1,4 +1,6 @@
 /*
+ * A sweep reads one range of an index, page by page, and gives the retries that it finds to the passes of catch-ups.
+ *
  * No index has a receiver's retries by error, or ordering keys by tenant or lane. So the passes of many receivers would
  * each read the same keys, and each late success could read a whole backlog that has another cause. Instead, passes
  * share their reads, and a range rests for each row that none of them could use.
@@ -6,17 +8,9 @@
 import { BoundedMap } from '../../../../utils/src';
 import type { ChannelRegistry } from '../../channels/registry/channel-registry';
 import { tuning } from '../../channels/registry/tuning';
-import { handlerChannels } from '../../core/delivery/handler-rows';
 import type { CatchUpStore, Page, PagePosition, RetryFilter } from './catch-up-store';
-import {
-  findHandlerKeyRetriesSql,
-  findKeyRetriesSql,
-  findLaneRetriesSql,
-  findPlainRetriesSql,
-  type FindRetriesSql,
-  findSubjectKeyRetriesSql,
-  findTenantRetriesSql,
-} from './catch-up.sql';
+import type { FindRetriesSql } from './find-retries.sql';
+import { rangesOf } from './index-ranges';
 
 /** How many waiting deliveries one statement reads. No index has them by age, so only each page is sorted by it. */
 const pageSize = 10_000;
@@ -36,26 +30,6 @@ export interface SweepReader {
   /** The longest backoff of the receiver's deliveries. */
   readonly maxDelayMs: number;
   add(found: Page['found']): void;
-}
-
-/** A range of an index, and the statement that reads it. */
-interface IndexRange {
-  readonly sql: FindRetriesSql;
-  /** It is the same for all receivers and tenants whose deliveries are in the range. */
-  readonly name: string;
-}
-
-/** Returns the ranges that together have all waiting deliveries that may match a filter. */
-function rangesOf({ channel, lane, tenants }: RetryFilter, usesSubjectKeys: boolean): IndexRange[] {
-  const keysOfChannel = { sql: findKeyRetriesSql, name: `keys ${channel}` };
-  if (lane === '') return [{ sql: findPlainRetriesSql, name: `plain ${channel}` }, keysOfChannel];
-  const unordered = {
-    sql: tenants ? findTenantRetriesSql : findLaneRetriesSql,
-    name: JSON.stringify([channel, lane, tenants]),
-  };
-  const keysOfLane = (sql: FindRetriesSql, index = 0): IndexRange => ({ sql, name: `${index} ${channel} ${lane}` });
-  if (handlerChannels.includes(channel)) return [unordered, ...findHandlerKeyRetriesSql.map(keysOfLane)];
-  return [unordered, usesSubjectKeys ? keysOfLane(findSubjectKeyRetriesSql) : keysOfChannel];
 }
 
 /** What the sweeps of one range share. Late successes and outages each have their own. */
@@ -140,6 +114,7 @@ export class Sweeps {
     return rangesOf(reader.filter, usesSubjectKeys).map(({ sql, name }) => {
       const key = `${isByTenant} ${name}`;
       const range = this.ranges.get(key) ?? { restsUntil: -Infinity };
+      // Deleting first makes the range the last one to be evicted.
       this.ranges.delete(key);
       this.ranges.set(key, range);
       const sweep = (range.next ??= new Sweep(this.store, sql, range, isByTenant));

@@ -3,7 +3,12 @@
  * also claims what is too old, to let it fail. Such a delivery must have been due for a lease, because another process
  * may allow it a greater age.
  *
- * `known` is the parameter with `Channel.knownWork`.
+ * `known` is the SQL parameter with `Channel.knownWork`, or undefined if this process can run all deliveries of the
+ * channel. Its JSON has these members, with all times in ms:
+ *
+ * - `lanes`: for each lane of this process, the destinations that it `runs`, and its `maxAge`
+ * - `others`: the `maxAge` of lanes that only other processes run
+ * - `maxAge`, `lease`: those of the channel
  */
 
 /** Returns an SQL condition: this process runs some deliveries of the lane. It is always true without `known`. */

@@ -5,6 +5,9 @@ import type { LastChance } from '../../channels/pause/lane-holds';
  * $late is `Probing.late`.
  */
 
+/** How many deliveries each search for those that would expire during a hold reads from the table at most. */
+export const maxLateRows = 1_000;
+
 /** SQL for the two times that make a delivery in a held lane late, so that it gets a last attempt. */
 export interface LateTimes {
   /** A delivery is late if it has been waiting since this time, or longer. */

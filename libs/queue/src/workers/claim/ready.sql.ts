@@ -29,8 +29,21 @@ export const readyInKey = `d.ordering_key IS NOT NULL AND (${isReady} AND d.asle
 export const awaitsItsTime = `d.due_at > ${readyAt} AND ${stillPending('d')} AND NOT d.parked
      AND (d.lane <> '' OR d.ordering_key IS NOT NULL)`;
 
+/** The SQL parts of {@link becameDue}. */
+interface BecameDueParts {
+  /** Default: `$channel`. */
+  readonly channel?: string | undefined;
+  /** Further conditions on the delivery `d`, each after ` AND `. */
+  readonly and?: string | undefined;
+  /** The column to select. Default: `d.id`. */
+  readonly column?: string;
+}
+
 /** Returns a query for the scheduled deliveries of a channel that have become due. */
-const becameDue = (schema: string, channel = '$channel', and = '', column = 'd.id'): string => `
+const becameDue = (
+  schema: string,
+  { channel = '$channel', and = '', column = 'd.id' }: BecameDueParts = {},
+): string => `
   SELECT ${column}
     FROM ${schema}.deliveries d
    WHERE d.channel = ${channel}
@@ -43,10 +56,10 @@ const becameDue = (schema: string, channel = '$channel', and = '', column = 'd.i
  * EXISTS, for which a bitmap scan might collect all of them first.
  */
 export const anyBecameDue = (schema: string, channel?: string, and?: string): string =>
-  `(${becameDue(schema, channel, and)} LIMIT 1) IS NOT NULL`;
+  `(${becameDue(schema, { channel, and })} LIMIT 1) IS NOT NULL`;
 
 /** Returns SQL for the earliest due time of the scheduled deliveries that have become due, or null. */
-export const firstBecameDue = (schema: string): string => `(${becameDue(schema, '$channel', '', 'd.due_at')} LIMIT 1)`;
+export const firstBecameDue = (schema: string): string => `(${becameDue(schema, { column: 'd.due_at' })} LIMIT 1)`;
 
 /**
  * Returns a query for the due deliveries of a channel that have a `latestOnly` key. It reads none that are scheduled
@@ -55,7 +68,7 @@ export const firstBecameDue = (schema: string): string => `(${becameDue(schema, 
 export const dueLatestOnlySql = (schema: string, channel: string): string => `
   SELECT d.id FROM ${schema}.deliveries d
    WHERE d.channel = ${channel} AND ${readyInKey} AND ${stillPending('d')} AND ${isLatestOnly('d')}
-   UNION ALL (${becameDue(schema, channel, ` AND ${isLatestOnly('d')}`)})`;
+   UNION ALL (${becameDue(schema, { channel, and: ` AND ${isLatestOnly('d')}` })})`;
 
 /** Marks scheduled deliveries that have become due as ready, so that scans find them. $most limits their number. */
 export const makeReadySql = (schema: string): string => `

@@ -31,6 +31,8 @@ import { ShareRules } from './share-rules';
 const activeForMs = 2_000;
 /** How long a member (usually a lane) is remembered as slow after its last send. */
 const slowForMs = minuteMs;
+/** How many members of each kind the allocator remembers. It forgets the oldest first. */
+const maxMembers = { fast: 10_000, slow: 1_000, waiting: 100, served: 20 };
 
 /** Identifies a member by its name and the name of its group, usually a lane and its tenant. */
 export type MemberKey = Pick<Visit, 'group' | 'member'>;
@@ -65,13 +67,13 @@ export class FairShareAllocator {
   /** The claims whose sends are running, and when each send began, by `performance.now()`. */
   private readonly sendStartTimes = new Map<Claim, number>();
   /** The members (usually lanes) whose last send was fast. */
-  private readonly fastMembers = new RecentMembers(10_000, Infinity);
+  private readonly fastMembers = new RecentMembers(maxMembers.fast, Infinity);
   /** The members (usually lanes) that are known to be slow, with the duration of their last send. */
-  private readonly slowMembers = new RecentMembers(1_000, slowForMs);
+  private readonly slowMembers = new RecentMembers(maxMembers.slow, slowForMs);
   /** The members (usually lanes) in which a recent scan has left due deliveries. */
-  private readonly waitingMembers = new RecentMembers(100, activeForMs);
+  private readonly waitingMembers = new RecentMembers(maxMembers.waiting, activeForMs);
   /** The members (usually lanes) that have recently got a slot. */
-  private readonly servedMembers = new RecentMembers(20, activeForMs);
+  private readonly servedMembers = new RecentMembers(maxMembers.served, activeForMs);
   /** When the workers that use this allocator were created, by `performance.now()`. */
   private readonly createdAt = performance.now();
   private readonly rules: ShareRules;

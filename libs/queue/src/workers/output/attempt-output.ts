@@ -20,6 +20,11 @@ function createWriteWaiter(): WriteWaiter {
   return { done: new Promise((resolve) => (release = resolve)), release };
 }
 
+/** Lets these callers go on, and empties the list. */
+function releaseAll(waiters: WriteWaiter[]): void {
+  for (const { release } of waiters.splice(0)) release();
+}
+
 /** Writes the outputs of one attempt. Only one write runs at a time, and only the newest value follows it. */
 export class AttemptOutput {
   /** Resolves when the newest value is stored, or no longer can be. Undefined if nothing is left to write. */
@@ -69,16 +74,20 @@ export class AttemptOutput {
       this.nextWaiter = undefined;
       const answer = await this.store(json).catch((error: unknown) => this.warnOfRefusedWrite(error));
       if (answer === 'gone') this.stop();
-      failures = answer === 'stored' || answer === 'gone' ? 0 : Math.min(failures + 1, retryDelaysMs.length);
-      if (failures === 0) lastAnswerAt = performance.now();
-      if (failures === 0 || performance.now() - lastAnswerAt > callerTimeoutMs) {
-        for (const { release } of waiters.splice(0)) release();
+      if (answer === 'stored' || answer === 'gone') {
+        failures = 0;
+        lastAnswerAt = performance.now();
+        releaseAll(waiters);
+      } else {
+        failures = Math.min(failures + 1, retryDelaysMs.length);
+        if (performance.now() - lastAnswerAt > callerTimeoutMs) releaseAll(waiters);
+        // A newer output replaces the one that has failed.
+        this.pendingJson ??= json;
+        await sleep(retryDelaysMs[failures - 1]);
       }
-      if (failures === 0) continue;
-      this.pendingJson ??= json;
-      await sleep(retryDelaysMs[failures - 1]);
     }
-    for (const waiter of [...waiters, this.nextWaiter]) waiter?.release();
+    releaseAll(waiters);
+    this.nextWaiter?.release();
     this.nextWaiter = undefined;
     this.pendingJson = undefined;
     this.writing = undefined;

@@ -13,13 +13,27 @@ export type OutputWriteResult = 'stored' | 'locked' | 'gone';
 export const storeOutputsSql = new NamedSql(
   ['ids', 'tokens', 'outputs'],
   (schema) => `
-WITH given AS MATERIALIZED (
+WITH
+given AS MATERIALIZED (
   SELECT * FROM unnest($ids::uuid[], $tokens::uuid[], $outputs::text[]) WITH ORDINALITY AS o (id, token, output, n)
-), locked AS MATERIALIZED (
-  SELECT d.ctid, o.n, o.output FROM given o CROSS JOIN LATERAL (
-    SELECT d.ctid FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token FOR UPDATE SKIP LOCKED) d
-), stored AS (
-  UPDATE ${schema}.deliveries d SET output = l.output::jsonb FROM locked l WHERE d.ctid = l.ctid RETURNING l.n
+),
+-- Locks the deliveries that still have the token of their attempt.
+locked AS MATERIALIZED (
+  SELECT d.ctid, o.n, o.output
+    FROM given o
+   CROSS JOIN LATERAL (
+      SELECT d.ctid
+        FROM ${schema}.deliveries d
+       WHERE d.id = o.id
+         AND d.claim_token = o.token
+         FOR UPDATE SKIP LOCKED) d
+),
+stored AS (
+  UPDATE ${schema}.deliveries d
+     SET output = l.output::jsonb
+    FROM locked l
+   WHERE d.ctid = l.ctid
+  RETURNING l.n
 )
 SELECT CASE WHEN o.n IN (SELECT n FROM stored) THEN 'stored'
             WHEN (SELECT count(*) FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token) = 0

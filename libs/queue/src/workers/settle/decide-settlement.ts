@@ -1,5 +1,5 @@
-// Decides what becomes of a delivery after an attempt: whether it has ended or is retried, when, and whether its lane is
-// held. Begin reading at `decideSettlement`.
+// Decides what becomes of a delivery after an attempt: whether it has ended or is retried, when, and whether its lane
+// is held. Begin reading at `decideSettlement`.
 import { hourMs, minuteMs } from '../../../../utils/src';
 import { copyDeferredKind, copyLostReason, type Outcome } from '../../core/delivery/outcome';
 import type { AttemptOutcome, DeliveryStatus } from '../../core/delivery/delivery';

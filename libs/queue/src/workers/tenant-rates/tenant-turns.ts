@@ -8,7 +8,7 @@ import type { Call } from '../send/call';
 import { waitTimedOut } from '../send/outcome-details';
 import { plannedAheadMs, type TenantRate, tenantRateOf, toleranceMs } from './tenant-rate';
 import { TurnTimers } from './turn-timers';
-import type { TenantPermit, Waitlists } from './waitlists';
+import type { MovedWaitlist, TenantPermit, Waitlists } from './waitlists';
 
 /** How long a delivery is put off if its tenant's rate can't be checked, or if it can't join the waitlist. */
 const retryAfterErrorMs = 1_000;
@@ -59,7 +59,11 @@ export class TenantTurns {
     const sentAt = systemClock.now();
     const permit = await this.logFailure(first, waitlists.reserve(rate, first, perSecond));
     if (!permit) return deferral(first);
-    if (!permit.isTurn) return (await this.moveUp(rate, first, first)) ? { type: 'waitlisted' } : deferral(first);
+    if (!permit.isTurn) {
+      const hasJoined = await this.moveUp(rate, first, { joins: true });
+      return hasJoined ? { type: 'waitlisted' } : deferral(first);
+    }
+    // If the claim is returned after all, it keeps the place that it had on the waitlist.
     if (permit.isReserved) first.wasDueAt = permit.queuedAtUs ?? first.wasDueAt;
     if (permit.othersWait) this.permitsWithWaitlist.set(first, permit);
     const intervalMs = Math.min(rate.intervalMs, perSecond === undefined ? Infinity : permitIntervalMs(perSecond));
@@ -84,15 +88,14 @@ export class TenantTurns {
    *
    * @returns undefined if no statement is needed
    */
-  callNext({ channel, first }: Call): Promise<unknown> | undefined {
+  moveUpBehind({ channel, first }: Call): Promise<unknown> | undefined {
     const rate = tenantRateOf(channel, first);
-    const permit = rate && this.permitsWithWaitlist.get(first);
-    if (!rate || (!permit && rate.batchSize === 1)) return undefined;
-    // At a high rate, one move serves several permits.
-    const period = (time: number): number => Math.floor(time / toleranceMs);
-    const permitAt = permit ? permit.now + permit.ahead : NaN;
-    if (rate.batchSize > 1 || period(permitAt) !== period(permitAt + rate.intervalMs)) return this.moveUp(rate, first);
-    this.timers.wakeIn(0, true);
+    if (!rate) return undefined;
+    if (rate.batchSize > 1) return this.moveUp(rate, first);
+    const permit = this.permitsWithWaitlist.get(first);
+    if (!permit) return undefined;
+    if (isLastOfPeriod(permit, rate)) return this.moveUp(rate, first);
+    this.timers.wakeIn(0, { isAwaited: true });
     return undefined;
   }
 
@@ -104,20 +107,25 @@ export class TenantTurns {
   /**
    * Moves a waitlist up, and wakes the workers when its first entries are due.
    *
-   * @returns whether `joining` has joined the list
+   * @param options.joins whether the claim is returned to the queue, and joins the list
+   * @returns whether the claim has joined the list
    */
-  private async moveUp(rate: TenantRate, claim: Claim, joining?: Claim): Promise<boolean> {
-    const {
-      isReturned = false,
-      dueInMs = null,
-      entries = 0,
-    } = (await this.logFailure(claim, this.parts.waitlists.moveUp(rate, joining))) ?? {};
-    if (dueInMs === null) return isReturned;
-    this.timers.wakeIn(dueInMs, dueInMs <= rate.intervalMs + maxExtraDrainWaitMs);
-    const stepMs = Math.max(rate.intervalMs, toleranceMs);
-    const plannedMs = Math.min(plannedAheadMs, entries * rate.intervalMs);
-    for (let laterMs = stepMs; laterMs < plannedMs; laterMs += stepMs) this.timers.wakeIn(dueInMs + laterMs, false);
-    return isReturned;
+  private async moveUp(rate: TenantRate, claim: Claim, { joins = false } = {}): Promise<boolean> {
+    const moved = await this.logFailure(claim, this.parts.waitlists.moveUp(rate, joins ? claim : undefined));
+    if (!moved) return false;
+    this.planWakeUps(rate, moved);
+    return moved.isReturned;
+  }
+
+  /** Sets timers for the entries at the front of a waitlist. A drain waits only for the first, if that is near. */
+  private planWakeUps({ intervalMs }: TenantRate, { dueInMs, entries }: MovedWaitlist): void {
+    if (dueInMs === null) return;
+    this.timers.wakeIn(dueInMs, { isAwaited: dueInMs <= intervalMs + maxExtraDrainWaitMs });
+    const stepMs = Math.max(intervalMs, toleranceMs);
+    const plannedMs = Math.min(plannedAheadMs, entries * intervalMs);
+    for (let laterMs = stepMs; laterMs < plannedMs; laterMs += stepMs) {
+      this.timers.wakeIn(dueInMs + laterMs, { isAwaited: false });
+    }
   }
 
   /** Resolves to the result of a statement, or to undefined if it has failed. */
@@ -137,6 +145,16 @@ export class TenantTurns {
       return undefined;
     }
   }
+}
+
+/**
+ * Whether a permit is the last one in its period of {@link toleranceMs}. Only that one moves the waitlist up, so that
+ * at a high rate one move serves several permits.
+ */
+function isLastOfPeriod({ now, ahead }: TenantPermit, { intervalMs }: TenantRate): boolean {
+  const periodOf = (time: number): number => Math.floor(time / toleranceMs);
+  const permitAt = now + ahead;
+  return periodOf(permitAt) !== periodOf(permitAt + intervalMs);
 }
 
 /** Puts a claim off for a moment, without holding its handler. */

@@ -2,6 +2,8 @@ import { minuteMs } from '../../../../utils/src';
 
 /** Wake-ups that are this close share a timer, so that thousands of tenants don't cause a scan each. */
 const resolutionMs = 10;
+/** How much is added to each delay, because timers count whole ms, and can fire up to one early. */
+const timerMarginMs = 2;
 /** The longest wait that gets a timer. After a longer one, the delay until the next poll doesn't matter. */
 const maxTimerMs = minuteMs;
 
@@ -19,12 +21,15 @@ export class TurnTimers {
     return this.times.has(this.lastAwaitedAt);
   }
 
-  /** @param isAwaited whether a drain waits for this turn */
-  wakeIn(delayMs: number, isAwaited: boolean): void {
+  /**
+   * Wakes the workers after this delay, rounded up to the next shared timer.
+   *
+   * @param options.isAwaited whether a drain waits for this turn
+   */
+  wakeIn(delayMs: number, { isAwaited }: { isAwaited: boolean }): void {
     if (delayMs > maxTimerMs) return;
     const now = performance.now();
-    // Timers count whole ms, and can fire up to one early.
-    const at = Math.ceil((now + Math.max(0, delayMs) + 2) / resolutionMs) * resolutionMs;
+    const at = Math.ceil((now + Math.max(0, delayMs) + timerMarginMs) / resolutionMs) * resolutionMs;
     if (isAwaited) this.lastAwaitedAt = Math.max(this.lastAwaitedAt, at);
     if (this.times.has(at)) return;
     this.times.add(at);

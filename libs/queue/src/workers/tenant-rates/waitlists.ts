@@ -8,15 +8,11 @@ import { type Claim, isOrdered } from '../../core/delivery/row';
 import { onlyRow } from '../../database/connections/only-row';
 import type { WorkerDatabase } from '../../database/connections/worker-database';
 import { type TenantRate, tenantRateByKey, toleranceMs } from './tenant-rate';
-import {
-  holdTenantSql,
-  moveBatchSize,
-  moveWaitlistSql,
-  releaseForBatchSql,
-  reserveTenantPermitSql,
-  sleepBehindEntrySql,
-  stalledWaitlistsSql,
-} from './waitlist.sql';
+import { moveBatchSize } from './waitlist.sql';
+import { stalledWaitlistsSql } from './stalled-waitlists.sql';
+import { releaseForBatchSql } from './release-for-batch.sql';
+import { moveWaitlistSql, sleepBehindEntrySql } from './move-waitlist.sql';
+import { holdTenantSql, reserveTenantPermitSql } from './tenant-permit.sql';
 
 /** How often a process looks for waitlists that have stopped moving. */
 const stallCheckIntervalMs = 5_000;

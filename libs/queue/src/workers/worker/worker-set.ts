@@ -15,6 +15,10 @@ import { Turns } from '../fairness/turns';
 
 /** How long a shutdown waits until outcomes and returned claims are written, if PostgreSQL is slow or down. */
 const shutdownWriteTimeoutMs = 5_000;
+/** How often {@link WorkerSet.finish} checks whether only prolonged attempts are left. */
+const finishCheckIntervalMs = 100;
+/** How long a shutdown waits for the sends that it has aborted: a little longer than they wait for their channels. */
+const abortTimeoutMs = abortGraceMs + 100;
 
 /**
  * Gives the slots of all workers of a channel to a single worker. The claims of handlers take turns anyway, so one
@@ -117,7 +121,7 @@ export class WorkerSet {
    */
   async finish(signal: AbortSignal): Promise<void> {
     const sendsEnded = this.runner.whenSendsEnded().then(() => true);
-    while (!(await withTimeout(100, sendsEnded))) {
+    while (!(await withTimeout(finishCheckIntervalMs, sendsEnded))) {
       if (signal.aborted && this.inFlight() === this.runner.countProlonged()) this.shutdown.abort();
     }
   }
@@ -136,7 +140,7 @@ export class WorkerSet {
         `${count} ${count === 1 ? 'delivery is' : 'deliveries are'} still being sent at the end of the grace period, and will be aborted.`,
       );
       this.shutdown.abort();
-      await withTimeout(abortGraceMs + 100, this.runner.whenSendsEnded());
+      await withTimeout(abortTimeoutMs, this.runner.whenSendsEnded());
     }
     await withTimeout(shutdownWriteTimeoutMs, Promise.all([claimsEnded, this.runner.whenOutcomesWritten()]));
   }

@@ -1,41 +1,12 @@
+// The statements that find the retries which a catch-up may move, one for each index that has some. Each selects a
+// `page` of up to $pageSize waiting deliveries, behind the position $afterName and $afterDueUs. `name` in a page is the
+// tenant or ordering key by which its index is sorted. All statements then end with `summarizePageSql`.
 import { inSubjectKeys } from '../../channels/order/subject-keys';
 import { afterTenantsOf, inKeysOfHandler, isHandlerChannelSql } from '../../core/delivery/handler-rows';
-import { shutdownKind } from '../../core/delivery/outcome';
-import { byId, laneConditions, stillPending, unfinished } from '../../core/delivery/row';
+import { laneConditions, unfinished } from '../../core/delivery/row';
 import { NamedSql } from '../../database/connections/named-sql';
 import { toTimestamp } from '../claim/floor-ranges.sql';
-
-/**
- * An SQL condition: the due time of the delivery `d` is still the random backoff that was drawn for it. Any write that
- * moves `due_at` makes it false, whichever release or person makes it.
- */
-export const awaitsRandomBackoff = 'd.due_at = d.backoff_due_at';
-
-/** SQL for the end of the attempt `a`, with a margin, because the report of a failure dates it a little late. */
-const attemptEnd = `a.ended_at + interval '1 second'`;
-
-/** The fields of a `RetryFilter` that {@link earliestRetrySql} reads, as a list of columns. */
-const filterColumns = 'channel text, lane text, since timestamptz, until timestamptz, round integer, error text';
-
-/**
- * Returns SQL for the earliest time to which the retry of the delivery `d` may move. It is null unless the delivery
- * awaits a random backoff and matches the `RetryFilter` in the row `f`. An attempt before `since` matches if it belongs
- * to an earlier outage, whose catch-up was cut short.
- */
-const earliestRetrySql = (schema: string): string => `
-  CASE WHEN ${awaitsRandomBackoff} AND ${stillPending('d')} AND d.claim_token IS NULL AND d.due_at > now()
-        AND coalesce(d.early_attempts, 0) < f.round
-        AND (f.error IS NULL OR d.last_error = f.error) THEN (
-    SELECT a.ended_at + d.backoff_min_ms * interval '1 ms'
-      FROM ${schema}.delivery_attempts a
-     WHERE a.delivery_id = d.id
-       AND a.number = d.attempts
-       AND a.started_at <= CASE WHEN ${attemptEnd} >= f.since THEN f.until ELSE (
-         SELECT o.until
-           FROM ${schema}.delivery_outages o
-          WHERE o.channel = f.channel AND o.lane = f.lane AND o.since <= ${attemptEnd}
-          ORDER BY o.since DESC
-          LIMIT 1) END) END`;
+import { earliestRetrySql, filterColumns } from './earliest-retry.sql';
 
 const pageParameters = ['channel', 'filters', 'isByTenant', 'pageSize'] as const;
 
@@ -190,116 +161,4 @@ export const findSubjectKeyRetriesSql = findHeadRetriesSql(inSubjectKeys('d', '$
 /** Together, these find the retries in a handler's ordering keys, without reading the keys of other handlers. */
 export const findHandlerKeyRetriesSql = (['orderingKey', 'latestOnly'] as const).map((option) =>
   findHeadRetriesSql(inKeysOfHandler('$lane::text', option), 'lane'),
-);
-
-/**
- * For each of the `$portions`, makes the first `most` of its retries due that may still move, and counts that. It
- * leaves `backoff_due_at` as it is, so that a retry that fails can return to that time. `position` counts in `ids`,
- * from 1.
- */
-export const releaseRetriesSql = new NamedSql(
-  ['portions'],
-  (schema) => `
-WITH locked AS MATERIALIZED (
-  SELECT f.portion, chosen.*
-    FROM json_to_recordset($portions::json) AS f (portion integer, ids uuid[], most integer, ${filterColumns})
-   CROSS JOIN LATERAL (
-      SELECT d.*, given.position
-        FROM unnest(f.ids) WITH ORDINALITY AS given (id, position)
-       CROSS JOIN LATERAL (
-          SELECT d.id, ${earliestRetrySql(schema)} AS earliest_at
-            FROM ${schema}.deliveries d
-           WHERE d.id = given.id
-             AND d.due_at > ${earliestRetrySql(schema)}
-             FOR UPDATE SKIP LOCKED) d
-       LIMIT f.most) chosen
-)
-UPDATE ${schema}.deliveries d
-   SET due_at = greatest(locked.earliest_at, now() + locked.position * interval '1 us'),
-       ready_at = now() + locked.position * interval '1 us',
-       early_attempts = coalesce(d.early_attempts, 0) + 1
-  FROM locked
- WHERE ${byId('d', 'locked.id')}
-RETURNING locked.portion, d.id, d.attempts, locked.position::integer`,
-);
-
-/**
- * What has become of a released retry. It is `delayed` while its shortest delay, such as a `Retry-After`, is far from
- * over. One that was deleted or cancelled is `dropped`.
- */
-export type RetryProgress = 'delayed' | 'waiting' | 'running' | 'succeeded' | 'failed' | 'dropped';
-
-/**
- * Selects the {@link RetryProgress} of released retries in their order, whichever process has taken them. A long
- * postponement counts as a failure, because the receiver has not taken the delivery. `$attempts` has the counts at the
- * time of the release.
- */
-export const retryProgressSql = new NamedSql(
-  ['ids', 'attempts'],
-  (schema) => `
-SELECT coalesce((
-         SELECT CASE WHEN d.status = 'cancelled' THEN 'dropped'
-                     WHEN d.status <> 'pending' THEN d.status
-                     WHEN d.claim_token IS NOT NULL THEN 'running'
-                     WHEN d.attempts > given.attempts THEN 'failed'
-                     WHEN d.due_at > now() + (d.backoff_min_ms + 5000) * interval '1 ms' THEN 'failed'
-                     WHEN d.due_at > now() + interval '5 s' THEN 'delayed'
-                     ELSE 'waiting' END
-           FROM ${schema}.deliveries d
-          WHERE d.id = given.id), 'dropped') AS progress
-  FROM unnest($ids::uuid[], $attempts::integer[]) WITH ORDINALITY AS given (id, attempts, position)
- ORDER BY given.position`,
-);
-
-/**
- * Selects the `LateSuccess` of these deliveries, once for each receiver, tenant and error. It leaves out a success that
- * ends an outage which has not been stored yet, because that outage gets its own catch-up.
- */
-export const lateSuccessesSql = new NamedSql(
-  ['ids'],
-  (schema) => `
-SELECT d.channel, d.lane, d.tenant, failure.error, max(d.settled_at) AS at,
-       bool_or(r.catching_up_until > now()) IS TRUE AS "isMarked",
-       bool_or(d.early_attempts IS NULL AND (failure.started_at <= outage.until) IS NOT TRUE) AS "isUnprompted"
-  FROM unnest($ids::uuid[]) AS given (id)
- CROSS JOIN LATERAL (SELECT * FROM ${schema}.deliveries d WHERE d.id = given.id OFFSET 0) d
- CROSS JOIN LATERAL (
-    SELECT a.error, a.started_at
-      FROM ${schema}.delivery_attempts a
-     WHERE a.delivery_id = d.id AND a.error <> '${shutdownKind}'
-     ORDER BY a.number DESC
-     LIMIT 1) failure
-  LEFT JOIN LATERAL (
-    SELECT * FROM ${schema}.delivery_receivers r WHERE r.channel = d.channel AND r.lane = d.lane OFFSET 0) r ON true
-  LEFT JOIN LATERAL (
-    SELECT o.until
-      FROM ${schema}.delivery_outages o
-     WHERE o.channel = d.channel AND o.lane = d.lane
-     ORDER BY o.since DESC
-     LIMIT 1) outage ON true
- WHERE d.status = 'succeeded'
-   AND (r.failing_since <= d.settled_at - interval '1 minute' AND r.failures >= 3) IS NOT TRUE
- GROUP BY d.channel, d.lane, d.tenant, failure.error`,
-);
-
-/**
- * Stores that a process catches up with the retries of these receivers, for at least `$forMs` more. It locks them in
- * the same order as the receivers' reports do, so that the two can't deadlock.
- */
-export const markCatchingUpSql = new NamedSql(
-  ['channels', 'lanes', 'forMs'],
-  (schema) => `
-WITH locked AS MATERIALIZED (
-  SELECT mark.*
-    FROM (SELECT channel, lane, max(for_ms) AS for_ms
-            FROM unnest($channels::text[], $lanes::text[], $forMs::float8[]) AS given (channel, lane, for_ms)
-           GROUP BY channel, lane
-           ORDER BY channel, lane) mark
-   CROSS JOIN LATERAL (
-      SELECT FROM ${schema}.delivery_receivers r WHERE r.channel = mark.channel AND r.lane = mark.lane FOR UPDATE) r
-)
-UPDATE ${schema}.delivery_receivers r
-   SET catching_up_until = greatest(r.catching_up_until, now() + locked.for_ms * interval '1 ms')
-  FROM locked
- WHERE r.channel = locked.channel AND r.lane = ANY (ARRAY[locked.lane])`,
 );
