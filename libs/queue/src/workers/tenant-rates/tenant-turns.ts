@@ -148,8 +148,8 @@ export class TenantTurns {
 }
 
 /**
- * Whether a permit is the last one in its period of {@link toleranceMs}. Only that one moves the waitlist up, so that
- * at a high rate one move serves several permits.
+ * Whether a permit is the last one in its period of {@link toleranceMs}. Only that one moves the waitlist up, so that at
+ * a high rate one move serves several permits.
  */
 function isLastOfPeriod({ now, ahead }: TenantPermit, { intervalMs }: TenantRate): boolean {
   const periodOf = (time: number): number => Math.floor(time / toleranceMs);
