@@ -4,6 +4,7 @@ import { DeliveryDrainer } from 'nest-deliveries';
 import { nodemailerTransport } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import { Doctor } from '../../libs/operations/src';
+import { commandsOn } from '../support/operators/commands-on';
 import { gate, until } from '../support/until';
 import { controlSendTimeout } from '../support/waits';
 import { readers, statuses, useMail } from './support/harness';
@@ -127,6 +128,16 @@ it('does not hand over a held email again after an operator has cancelled and re
   await until('it is attempted again', () => letter.mock.calls.length);
   calls[0]!.answer();
   expect([statuses(await ended()), calls.length]).toEqual([{ succeeded: 1 }, 1]);
+});
+
+it('tells an operator that a cancelled email may still arrive, because nothing stops it', async () => {
+  const { calls, transport } = heldTransport();
+  const { send, rows } = await start({ transport }, { sendTimeout: '1m', lease: '2m', email: { timeout: '50s' } });
+  await send('ada@example.com');
+  const call = await until('it is handed over', () => calls[0]);
+  const { stdout } = await commandsOn(mail)('cancel', (await rows())[0]!.id);
+  call.answer();
+  expect(stdout).toContain('It was being sent and may still arrive.');
 });
 
 it('shuts down while the mailer holds an email, and leaves it to be retried', async () => {

@@ -1,4 +1,4 @@
-import { hasHandlers, deliveriesInWords } from '../../../queue/src';
+import { deliveriesInWords, handlersChannel } from '../../../queue/src';
 import { type BeginOptions, DeliveryOperations } from '../../../operations/src';
 import { RetryOrCancelCommand, retryOrCancelFlags } from '../base/retry-or-cancel-command';
 import { type Flags, parsedByService } from '../base/flags';
@@ -33,7 +33,7 @@ export class CancelCommand extends RetryOrCancelCommand {
     const { channel } = await operations.show(id);
     return {
       done,
-      words: `${words} It was ${hasHandlers(channel) ? 'running, and was told to stop' : 'being sent and may still arrive'}.`,
+      words: `${words} It was ${channel === handlersChannel ? 'running, and was told to stop' : 'being sent and may still arrive'}.`,
     };
   }
 
