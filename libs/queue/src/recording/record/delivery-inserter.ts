@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
 import { takeOrdinals } from '../../channels/order/ordinals.sql';
 import type { GuardedStatement } from '../../database/connections/guarded-statement';
+import { orderValues } from '../../database/connections/named-sql';
 import { Queue } from '../../database/queue';
 import type { CallerTransaction } from '../../database/transaction/caller-transaction';
 import { currentCause } from '../story/cause';
@@ -37,8 +38,18 @@ const isDuplicate = ({ recorded }: NewDelivery): boolean => recorded.state === '
 
 /** What the statement of an insert does besides its call. */
 interface Additions extends Pick<InsertCall, 'note'> {
-  readonly extra?: ExtraWork;
-  readonly extraValues?: readonly string[];
+  /** Further work, with the values of its named parameters. */
+  readonly extra?: { readonly work: ExtraWork; readonly values: Readonly<Record<string, string>> };
+}
+
+/**
+ * Checks that deliveries are small enough for one statement.
+ *
+ * @throws InvalidDraftError
+ */
+function checkTotalSize(deliveries: readonly NewDelivery[]): void {
+  const size = new RecordSize();
+  for (const { draft } of deliveries) size.addDraft(draft);
 }
 
 /** Inserts deliveries that may have ordering keys and dedupe keys, on the caller's connection. */
@@ -73,36 +84,37 @@ export class DeliveryInserter {
     deliveries: readonly NewDelivery[],
     { skipIdleEvent, note }: { readonly skipIdleEvent?: boolean } & Pick<InsertCall, 'note'>,
   ): Promise<void> {
-    const mayTakeOrdinals = deliveries.length <= maxDeliveriesWithOrdinals && !deliveries.some(hasDedupeKey);
-    if (mayTakeOrdinals && deliveries.some(hasOrderingKey)) {
+    const canLockInInsert = deliveries.length <= maxDeliveriesWithOrdinals && !deliveries.some(hasDedupeKey);
+    if (canLockInInsert && deliveries.some(hasOrderingKey)) {
       return await this.insertWithOrdinals(tx, events, deliveries, note);
     }
+
+    // This also inserts each delivery that has a dedupe key, or finds that it is a duplicate.
     if (deliveries.some(isKeyed)) await this.lockKeys(tx, deliveries);
     if (skipIdleEvent && deliveries.every(isDuplicate)) return;
     if (deliveries.some(isDuplicate)) await this.dedupe.insertRepeats(tx, deliveries, { areListed: false });
+
+    // The caller has recorded an empty list.
     if (events.length === 0) return;
-    // A duplicate belongs to an earlier event.
+    // An event lists the ids of its deliveries, but a duplicate belongs to an earlier event.
     const listed = deliveries.filter((delivery) => !isDuplicate(delivery));
-    const remaining = deliveries.filter((delivery) => !hasDedupeKey(delivery));
-    await this.run(
-      tx,
-      slicedInsertCall(withDeliveryIds(events, listed), remaining, storyCall(events, listed, currentCause())),
-      { note },
-    );
-    markInserted(remaining);
+    const notYetInserted = deliveries.filter((delivery) => !hasDedupeKey(delivery));
+    const story = storyCall(events, listed, currentCause());
+    await this.sendInsert(tx, slicedInsertCall(withDeliveryIds(events, listed), notYetInserted, story), { note });
+    markInserted(notYetInserted);
   }
 
-  /** Inserts a plan's events, and its deliveries that have no key. {@link insertDeferred} inserts the others later. */
+  /**
+   * Inserts a plan's events, and its deliveries that have no key. {@link insertDeferred} inserts the others later. The
+   * insert leaves a mark, which shows whether the events still exist by then; see `deferred.sql.ts`.
+   */
   async insertUnkeyed(tx: CallerTransaction, plan: RecordPlan, note: string | undefined): Promise<void> {
     const deliveries = plan.deliveries.flat();
     const unkeyed = deliveries.filter((delivery) => !isKeyed(delivery));
     const story = storyCall(plan.events, deliveries, currentCause());
     const mark = this.nextMark(tx.connection);
-    await this.run(tx, slicedInsertCall(withDeliveryIds(plan.events, deliveries), unkeyed, story), {
-      note,
-      extra: addingMark,
-      extraValues: [String(mark)],
-    });
+    const call = slicedInsertCall(withDeliveryIds(plan.events, deliveries), unkeyed, story);
+    await this.sendInsert(tx, call, { note, extra: { work: addingMark, values: { mark: String(mark) } } });
     markInserted(unkeyed);
     // An invalid row of a query deletes the events again, which a mark wouldn't show.
     if (plan.queries.length === 0) for (const delivery of deliveries) delivery.mark = mark;
@@ -111,21 +123,21 @@ export class DeliveryInserter {
   /**
    * Inserts the deliveries that a batch has deferred, except those whose event was rolled back with a savepoint.
    *
-   * @throws DedupeConflictError
+   * @throws DedupeConflictError, and InvalidDraftError if the deliveries are too large
    */
   async insertDeferred(tx: CallerTransaction, deferred: readonly NewDelivery[]): Promise<void> {
     // Several calls that are each within the limit can exceed it together.
-    const size = new RecordSize();
-    for (const { draft } of deferred) size.addDraft(draft);
+    checkTotalSize(deferred);
     if (!deferred.some(hasDedupeKey) && (await this.tryInsertOrdered(tx, deferred))) return;
 
     const rows = await tx.query<{ id: string }>(this.rolledBackEvents, rolledBackEventsValues(tx.token, deferred));
     const rolledBack = new Set(rows.map(({ id }) => id));
     const survivors = deferred.filter(({ eventId }) => !rolledBack.has(eventId));
     await this.lockKeys(tx, survivors);
-    const remaining = survivors.filter((delivery) => !hasDedupeKey(delivery));
-    if (remaining.length > 0) await this.run(tx, recordManyCall([], remaining, undefined));
-    markInserted(remaining);
+    const notYetInserted = survivors.filter((delivery) => !hasDedupeKey(delivery));
+    if (notYetInserted.length > 0) await this.sendInsert(tx, recordManyCall([], notYetInserted, undefined));
+    markInserted(notYetInserted);
+    // The events were written before the duplicates were known, so this also removes those from their lists.
     if (survivors.some(isDuplicate)) await this.dedupe.insertRepeats(tx, survivors, { areListed: true });
   }
 
@@ -152,7 +164,7 @@ export class DeliveryInserter {
     const keys = assignRelativeOrdinals(deliveries.filter(hasOrderingKey));
     const story = storyCall(events, deliveries, currentCause());
     const call = recordManyCall(withDeliveryIds(events, deliveries), deliveries, story);
-    await this.run(tx, call, { note, extra: takingOrdinals, extraValues: [keys] });
+    await this.sendInsert(tx, call, { note, extra: { work: takingOrdinals, values: { keys } } });
     markInserted(deliveries);
   }
 
@@ -176,14 +188,21 @@ export class DeliveryInserter {
     return mark;
   }
 
-  private run(
+  /**
+   * Sends the statement of an insert.
+   *
+   * @param call a promise if its rows are so many that they are serialized in slices. Any other call is sent at once
+   */
+  private sendInsert(
     tx: CallerTransaction,
     call: InsertCall | Promise<InsertCall>,
     additions: Additions = {},
   ): Promise<string> {
-    if (call instanceof Promise) return call.then((built) => this.run(tx, built, additions));
-    const { note, extra, extraValues = [] } = additions;
+    if (call instanceof Promise) return call.then((built) => this.sendInsert(tx, built, additions));
+    const { note, extra } = additions;
     const noted = withNote(call, note);
-    return tx.answer(insertStatement(this.schema, noted, extra), [tx.token, ...insertValues(noted), ...extraValues]);
+    const statement = insertStatement(this.schema, noted, extra?.work);
+    const extraValues = extra ? orderValues(extra.work.parameters, extra.values) : [];
+    return tx.answer(statement, [tx.token, ...insertValues(noted), ...extraValues]);
   }
 }
