@@ -62,10 +62,10 @@ function identityOf(node: Node): string {
   return [node.nodeName, ...names.map((name) => (node as Element).getAttribute(name))].join();
 }
 
-/** Returns what a control does, which includes the hidden fields of its form. */
+/** Returns what a control does, which includes the hidden fields of its form, or of the form in its menu. */
 function actionOf(control: Element): string {
-  const form = control.closest('form');
-  const fields = form?.querySelectorAll('[type=hidden]:not([name=once], [name=token])') ?? [];
+  const form = control.closest('form') ?? control.closest('.menu')?.querySelector('form');
+  const fields = form?.querySelectorAll('[type=hidden]:not([name=once], [name=token], [name=asOf])') ?? [];
   return [control, ...(form ? [form] : []), ...fields].map(identityOf).join();
 }
 

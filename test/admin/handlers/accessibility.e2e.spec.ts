@@ -1,4 +1,5 @@
 import type { INestApplication } from '@nestjs/common';
+import { deliveryEvent, DeliveryRecorder } from 'nest-deliveries';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { deliveryTimeBounds } from '../../../libs/monitoring/src';
@@ -37,6 +38,8 @@ const historySql = `
     FROM minute GROUP BY 3
   ON CONFLICT (channel, lane, at) DO UPDATE
      SET succeeded = c.succeeded + excluded.succeeded, took_ms = c.took_ms + excluded.took_ms`;
+
+const reportDue = deliveryEvent<{ at: string }>('report_due');
 
 /** Presses Tab until the control with this name has the focus, and checks that the focus is visible. */
 async function tabTo(page: Page, name: string): Promise<void> {
@@ -104,6 +107,33 @@ describeInBrowser('the pages of handlers', () => {
     expect(lines).toMatchObject({ globalConcurrency: 1 });
     expect(new Set(Object.values(lines))).toEqual(new Set([1]));
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
+  });
+
+  it('keep the menu that removes a schedule with that schedule, while the list changes', async () => {
+    const recorder = app.get(DeliveryRecorder);
+    await recorder.transaction(async (tx) => {
+      for (const key of ['acme', 'globex', 'h'.repeat(200)]) {
+        await recorder.schedule(tx, reportDue, { key, every: '9h' });
+      }
+    });
+    const context = await browser.context({ viewport: { width: 390, height: 1000 }, colorScheme: 'dark' });
+    const page = await browser.page(context);
+    await page.goto(`${url}schedules`);
+    await page.getByLabel('Remove report_due globex').click();
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+    expect(await seriousFindings(page)).toEqual([]);
+
+    await recorder.transaction(async (tx) => {
+      await recorder.unschedule(tx, reportDue, 'acme');
+      await recorder.schedule(tx, reportDue, { key: 'globex', every: '10h' });
+    });
+    await page.evaluate(`document.dispatchEvent(new Event('visibilitychange'))`);
+    await page.getByText('every 10h').waitFor();
+    const row = page.locator('tr:has(details[open])');
+    expect(await row.textContent()).toMatch(/globex.*every 10h/s);
+    await Promise.all([page.waitForEvent('load'), row.getByRole('button', { name: 'Remove this schedule' }).click()]);
+    expect(await page.locator('tbody tr').allTextContents()).toEqual([expect.stringContaining('hhh')]);
+    await context.close();
   });
 
   it('work with the keyboard alone', async () => {

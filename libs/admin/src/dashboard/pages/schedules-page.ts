@@ -16,7 +16,7 @@ const scheduleColumns = [
 
 /** Renders the page that lists the schedules of `recorder.schedule`. */
 export function schedulesPage(view: View, page: EventSchedulePage, query: SchedulesQuery): PageContent {
-  const columns = view.canAct ? [...scheduleColumns, { label: 'Actions' }] : scheduleColumns;
+  const columns = view.canAct ? [...scheduleColumns, { label: 'Actions', kind: 'control' } as const] : scheduleColumns;
   const rows = page.schedules.map((schedule) => scheduleRow(view, schedule));
   const list = rows.length > 0 ? table('Schedules', columns, rows) : noSchedules(view, query);
   return {
@@ -73,9 +73,12 @@ function scheduleButtons(view: View, { event, key }: EventScheduleView): Html {
   const fields = { event, key };
   return html`<div class="buttons">
     ${form(view, 'run-schedule', fields, html`<button class="slim" aria-label="Run now: ${event} ${key}">Run now</button>`)}
-    <details>
-      <summary aria-label="Remove ${event} ${key}">Remove</summary>
-      ${form(view, 'unschedule', fields, html`<button class="slim danger">Remove this schedule</button>`)}
+    <details class="menu" name="menu">
+      <summary class="button slim" aria-label="Remove ${event} ${key}">Remove</summary>
+      <div class="choices">
+        <p>Only the application can make it again.</p>
+        ${form(view, 'unschedule', fields, html`<button class="danger">Remove this schedule</button>`)}
+      </div>
     </details>
   </div>`;
 }

@@ -82,6 +82,9 @@ progress.output { margin-bottom: .75rem }
 .table td:not(.number, .control) > a { display: inline-block; max-width: 16rem; overflow-wrap: break-word; vertical-align: top }
 a > .clipped { text-decoration: inherit }
 .card:has(> .table), .scrolls { position: relative; overflow-x: auto }
+[data-live=schedules] > .card { overflow: visible }
+[data-live=schedules] .control .buttons { flex-wrap: nowrap }
+[data-live=schedules] .choices { white-space: normal }
 .table .control input::before { content: ""; position: absolute; width: 2.5rem; height: 2.5rem; translate: -.75rem -.75rem }
 .chosen { position: sticky; bottom: 0; display: flex; flex-wrap: wrap; align-items: center; gap: .5rem; padding: .6rem var(--inset) calc(.6rem + env(safe-area-inset-bottom)); border-top: 1px solid var(--border); background: var(--background) }
 .chosen output { margin-inline-end: .5rem; font-weight: 600 }
@@ -188,6 +191,8 @@ a > .clipped { text-decoration: inherit }
   .table tbody tr td.main { min-width: min-content }
   .table td:not(.number, .control) > a { max-width: min(16rem, 62vw) }
   .table tbody tr .status { margin-inline-start: auto }
+  [data-live=schedules] .table .control { flex-basis: 100%; margin-top: .5rem }
+  [data-live=schedules] .control .buttons { flex-wrap: wrap }
   .exact { display: inline; font-size: inherit }
   .exact::before { content: "· " }
   .table .status .detail { display: block; margin: 0 }
