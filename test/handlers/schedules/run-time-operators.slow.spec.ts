@@ -101,7 +101,7 @@ it('shows ticks that no process records as a problem, and says so when an extra 
 });
 
 it('offers schedules in the API and the dashboard, to those who may see or change them', async () => {
-  const { tester } = await startWithSchedules();
+  const { tester, recorder } = await startWithSchedules();
   const { url } = fixture.keep(await startDashboardApp(fixture.database.url));
   const call = async (user: string, path: string, body?: object) => {
     const headers = { cookie: `operator=${user}`, 'content-type': 'application/json' };
@@ -128,10 +128,24 @@ it('offers schedules in the API and the dashboard, to those who may see or chang
   expect(list.html).not.toMatch(/Run now|<b>"ada"/);
   expect((await ServedPage.open(`${url}schedules?event=&key=nobody`)).text).toContain('No schedule matches');
 
-  const afterRun = await (await ServedPage.open(`${url}schedules?event=report_due`)).click('Run now');
+  for (const pasted of ['key=+Grace%C2%A0', 'event=REPORT_DUE&key=grace', 'event="report_due"&key=grace%E2%80%8B']) {
+    const found = (await ServedPage.open(`${url}schedules?${pasted}`)).rows('Schedules');
+    expect([pasted, found]).toEqual([pasted, [expect.stringMatching(/^grace report_due/)]]);
+  }
+
+  const openTab = () => ServedPage.open(`${url}schedules?event=report_due`);
+  const oldTabs = [await openTab(), await openTab(), await openTab()] as const;
+  const afterRun = await (await openTab()).click('Run now');
   expect(afterRun.notice).toContain('Queued an extra tick');
+  await tester.drain();
+  expect((await oldTabs[0].click('Run now')).notice).toMatch(/Nothing was changed.* has already queued an extra tick/);
   await tester.drain();
   expect(runs).toEqual([hostileKey]);
   expect((await afterRun.click('Remove this schedule')).rows('Schedules')).toHaveLength(2);
+  expect((await oldTabs[1].click('Run now')).notice).toBe('Nothing was changed. The schedule no longer exists.');
+  await recorder.transaction((tx) =>
+    recorder.schedule(tx, reportDue, { key: hostileKey, every: '1d', payload: { accountId: 'ada' } }),
+  );
+  expect((await oldTabs[2].click('Remove this schedule')).rows('Schedules')).toHaveLength(3);
   expect((await ServedPage.open(`${url}log`)).text).toMatch(/Removed the schedule.*"ada".*Ran the schedule/s);
 });

@@ -157,16 +157,20 @@ export class DashboardActions {
         text: [`Queued an extra run. ${warning ?? 'The schedule stays as it is.'}`],
       };
     },
-    'run-schedule': async (form, actor) => {
+    'run-schedule': async (form, actor, view) => {
       const target = { event: readSingleValue(form, 'event'), key: readSingleValue(form, 'key') };
+      const earlier = await this.stale.findExtraTick(view, target);
+      if (earlier) return earlier;
       const { warning } = await this.operations.runEventSchedule(target, { actor });
       return {
         tone: warning ? 'warn' : 'good',
         text: [`Queued an extra tick. ${warning ?? 'The schedule stays as it is.'}`],
       };
     },
-    unschedule: async (form, actor) => {
+    unschedule: async (form, actor, view) => {
       const target = { event: readSingleValue(form, 'event'), key: readSingleValue(form, 'key') };
+      const earlier = await this.stale.findScheduleRemoval(view, target);
+      if (earlier) return earlier;
       await this.operations.removeEventSchedule(target, { actor });
       return { tone: 'good', text: ['Removed the schedule. A tick that was recorded before still runs.'] };
     },

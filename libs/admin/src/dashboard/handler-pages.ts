@@ -56,6 +56,8 @@ export function readReplayRequest(form: URLSearchParams, { clock }: View, button
 const maxHandlerPageRows = 10;
 /** Rows on one page of schedules. */
 const schedulesPageSize = 50;
+/** How many schedules are compared with a typed name. No index serves a name in another letter case. */
+const maxComparedSchedules = 1_000;
 /** Maximum number of running deliveries that are fetched for a handler's page, to leave rows for ended ones. */
 const maxRunningRows = 5;
 /** The time after a handler's run within which its outcome is usually stored. */
@@ -102,9 +104,24 @@ export class HandlerPages {
 
   /** Renders a page of the schedules that the application has made at run time. */
   async schedules(view: View, query: URLSearchParams): Promise<DashboardResponse> {
-    const filter = read.fields(query, { event: 'text', key: 'text', after: 'text' });
+    const filter = { ...read.fields(query, { event: 'text', key: 'text', after: 'text' }) };
+    for (const name of ['event', 'key'] as const) {
+      const text = filter[name];
+      if (text !== undefined) filter[name] = await this.correctScheduleName(name, text);
+    }
     const page = await this.operations.eventSchedules({ ...filter, limit: schedulesPageSize });
     return { page: schedulesPage(view, page, filter) };
+  }
+
+  /** Returns the stored spelling of a schedule's event or key, which may have been pasted or be in another case. */
+  private async correctScheduleName(name: 'event' | 'key', text: string): Promise<string> {
+    const cleaned = cleanPasted(text) || text;
+    for (const spelling of new Set([text, cleaned, cleaned.toLowerCase()])) {
+      const { schedules } = await this.operations.eventSchedules({ [name]: spelling, limit: 1 });
+      if (schedules.length > 0) return spelling;
+    }
+    const { schedules } = await this.operations.eventSchedules({ limit: maxComparedSchedules });
+    return matchChoice(text, [...new Set(schedules.map((schedule) => schedule[name]))]) ?? cleaned;
   }
 
   /** Renders the page of the handler that the query names. */

@@ -1,9 +1,14 @@
 import { Injectable } from '@nestjs/common';
-import { DatabaseClock, DeliveryOperations, type DeliverySummary } from '../../../operations/src';
+import {
+  DatabaseClock,
+  DeliveryOperations,
+  type DeliverySummary,
+  type EventScheduleTarget,
+} from '../../../operations/src';
 import type { Notice, View } from './view/view';
 
-/** The number of the newest extra runs among which one of the same handler is looked for. */
-const maxCheckedRuns = 100;
+/** The number of the newest audit entries of a type among which one of the same handler or schedule is looked for. */
+const maxCheckedEntries = 100;
 
 const unchanged = (tone: Notice['tone'], why: string): Notice => ({ tone, text: [`Nothing was changed. ${why}`] });
 
@@ -36,11 +41,19 @@ export class StaleForms {
     return unchanged('warn', `${pause.actor} paused it after the page was loaded.`);
   }
 
-  async findExtraRun(view: View, handler: string): Promise<Notice | undefined> {
-    const { events } = await this.operations.audit({ type: 'handler_run_now', limit: maxCheckedRuns });
-    const latest = events.find(({ payload }) => Object(payload).handler === handler);
-    if (!latest || !(await this.isNew(view, latest.occurredAt))) return undefined;
-    return unchanged('plain', `${latest.actor} has already queued an extra run.`);
+  findExtraRun(view: View, handler: string): Promise<Notice | undefined> {
+    return this.findAudited(view, 'handler_run_now', { handler }, 'has already queued an extra run');
+  }
+
+  async findExtraTick(view: View, target: EventScheduleTarget): Promise<Notice | undefined> {
+    const missing = await this.findMissingSchedule(target);
+    return missing ?? this.findAudited(view, 'schedule_run_now', target, 'has already queued an extra tick');
+  }
+
+  /** Also finds the removal of a schedule that the application has made again since. */
+  async findScheduleRemoval(view: View, target: EventScheduleTarget): Promise<Notice | undefined> {
+    const missing = await this.findMissingSchedule(target);
+    return missing ?? this.findAudited(view, 'schedule_removed', target, 'removed it after the page was loaded');
   }
 
   async findReplay(view: View, handler: string): Promise<Notice | undefined> {
@@ -55,6 +68,20 @@ export class StaleForms {
     const { deliveries } = await this.operations.list({ eventId, channel, handler, createdAfter });
     if (!deliveries.some((delivery) => delivery.eventId === eventId)) return undefined;
     return unchanged('plain', `The event has already been queued again for ${handler}.`);
+  }
+
+  private async findMissingSchedule(target: EventScheduleTarget): Promise<Notice | undefined> {
+    const { schedules } = await this.operations.eventSchedules(target);
+    return schedules.length === 0 ? unchanged('plain', 'The schedule no longer exists.') : undefined;
+  }
+
+  /** Looks for a new audit entry whose payload has the fields of `target`. `deed` follows its actor in the notice. */
+  private async findAudited(view: View, type: string, target: object, deed: string): Promise<Notice | undefined> {
+    const { events } = await this.operations.audit({ type, limit: maxCheckedEntries });
+    const fields = Object.entries(target);
+    const latest = events.find(({ payload }) => fields.every(([name, value]) => Object(payload)[name] === value));
+    if (!latest || !(await this.isNew(view, latest.occurredAt))) return undefined;
+    return unchanged('plain', `${latest.actor} ${deed}.`);
   }
 
   private async isNew(view: View, time: Date | null): Promise<boolean> {
