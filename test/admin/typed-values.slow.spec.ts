@@ -73,6 +73,15 @@ describe('a search for a bare number', () => {
   });
 });
 
+it('leads from the filters by subject and by tenant to the webhooks that they leave out', async () => {
+  const ofSubject = await open('messages', { subject: 'ord_3618' });
+  expect(ofSubject.text).toContain('This filter leaves out published webhooks.');
+  expect((await ofSubject.follow(/^See the whole story$/)).text).toContain('cust-1: Shop');
+  const ofTenant = await open('messages', { tenant: 'cust-1' });
+  expect(ofTenant.headline).toBe('No deliveries');
+  expect((await ofTenant.follow(/^Search all channels$/)).text).toContain('cust-1: Shop');
+});
+
 describe.each<[string, (value: string) => string]>([
   ['with spaces', (value) => ` ${value}\u00a0\t`],
   ['in capitals', (value) => value.toUpperCase()],

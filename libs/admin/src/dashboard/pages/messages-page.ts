@@ -1,4 +1,4 @@
-import { card, heading, html, type Html } from '../../../../pages/src';
+import { card, heading, html, type Html, type HtmlValue } from '../../../../pages/src';
 import {
   type CappedCount,
   type DeliveryConditions,
@@ -8,8 +8,8 @@ import {
   type StateCounts,
 } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
-import { askingAction, conditionsToQuery, messagesHref, receiverPart } from '../view/links';
-import { emptyState, hiddenInputs, type PageContent, type View } from '../view/view';
+import { askingAction, conditionsToQuery, messagesHref, receiverPart, withQuery } from '../view/links';
+import { emptyState, hiddenInputs, link, type PageContent, type View } from '../view/view';
 import { capitalized, numberText } from '../view/text';
 import { filterForm, filterValues, conditionLabel, conditionValue } from './filter-form';
 import { listsOnlyHandlers, listActions } from './list-actions';
@@ -51,7 +51,7 @@ export function messagesPage(view: View, facts: MessagesFacts): PageContent {
     title,
     nav: 'messages',
     refresh: isLaterPage ? undefined : refreshIntervalMs(operations),
-    main: html`${heading({ title, actions, isLive: true })} ${operationsView(view, operations)}
+    main: html`${heading({ title, details: filterLimits(view, conditions), actions, isLive: true })} ${operationsView(view, operations)}
     ${card(
       { isFlush: true },
       html`<div class="toolbar">
@@ -63,6 +63,17 @@ export function messagesPage(view: View, facts: MessagesFacts): PageContent {
       paginationFooter(view, facts),
     )}`,
   };
+}
+
+/** Says what the filters `subject` and `tenant` leave out, so that their lists aren't taken for complete. */
+function filterLimits(view: View, { subject, tenant }: DeliveryConditions): HtmlValue[] {
+  if (view.hasOnlyHandlers) return [];
+  return [
+    subject !== undefined &&
+      html`This filter leaves out published webhooks. ${link(view, withQuery('search', { q: subject }), 'See the whole story')}`,
+    tenant !== undefined &&
+      html`This filter finds only the tenants of handlers and queued emails. ${link(view, withQuery('search', { q: tenant }), 'Search all channels')}`,
+  ];
 }
 
 /** Returns the names of the conditions that are set, except the status and state that the tab selects. */
