@@ -5,6 +5,9 @@ import { type StoreName, storeNames, tenantOf } from './stores';
 
 export const reportsPath = '/shop/reports';
 
+/** The visitor's time zone, since only browsers on this machine see the page. */
+const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+
 function nextReportText({ nextAt, timeZone }: ReportTime): string {
   const time = nextAt.toLocaleString('en-GB', { timeZone, dateStyle: 'long', timeStyle: 'short' });
   return `The next report is due on ${time}.`;
@@ -17,7 +20,7 @@ const storeCard = (name: StoreName, chosen: ReportTime | undefined): Html =>
       <p>${chosen ? nextReportText(chosen) : 'Its owner gets no report.'}</p>
       <label class="field">Time <input name="time" type="time" value="${chosen?.time ?? '08:00'}" required /></label>
       <label class="field">
-        Time zone <input name="timeZone" list="zones" value="${chosen?.timeZone ?? 'Europe/Berlin'}" required />
+        Time zone <input name="timeZone" list="zones" value="${chosen?.timeZone ?? localZone}" required />
       </label>
       <div class="buttons">
         <button class="key">Save</button>

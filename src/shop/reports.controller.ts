@@ -1,5 +1,6 @@
 import { Body, Controller, Get, NotFoundException, Param, Post, Redirect, UseFilters, UseGuards } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
+import { cleanPasted } from '../../libs/options/src';
 import { HtmlPage } from '../pages/page';
 import { formText } from './form-values';
 import { reportsPage, reportsPath } from './reports-page';
@@ -28,7 +29,7 @@ export class ReportsController {
   @Redirect(reportsPath, 303)
   async change(@Param('store') store: string, @Body() { time, timeZone, stop }: FormFields = {}): Promise<void> {
     if (!storeNames.map(tenantOf).includes(store)) throw new NotFoundException('There is no such store.');
-    if (stop === undefined) await this.reports.choose(store, formText(time), formText(timeZone));
+    if (stop === undefined) await this.reports.choose(store, formText(time), cleanPasted(formText(timeZone)));
     else await this.reports.stop(store);
   }
 }

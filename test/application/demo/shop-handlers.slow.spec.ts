@@ -73,7 +73,7 @@ it("emails a store's report at the time that its owner has chosen, until they st
   await expect(page.change('acme', { time: '25:00', timeZone: 'UTC' })).rejects.toThrow('The time must be');
   await expect(page.change('acme', { time: '07:05', timeZone: 'Tokyo' })).rejects.toThrow('The time zone must be');
   await expect(page.change('nobody', { time: '07:05', timeZone: 'UTC' })).rejects.toThrow('no such store');
-  await page.change('acme', { time: '07:05', timeZone: 'asia/tokyo' });
+  await page.change('acme', { time: '07:05', timeZone: ' “asia/tokyo”\u200b' });
   expect(await page.show()).toMatch(/is due on .* 07:05.*value="07:05".*value="Asia\/Tokyo"/s);
   await fixture.database.query(
     `INSERT INTO orders (account_id, item, store) SELECT $1, 'a lamp', unnest(ARRAY['acme', 'acme', 'hooli'])`,

@@ -385,6 +385,18 @@ describeInBrowser('a visitor of the shop', () => {
     expect(await page.locator('main li').count()).toBe(2);
   });
 
+  it('chooses the time of a report, which is local unless another zone is entered', async () => {
+    await page.goto('/shop/reports');
+    const form = page.getByRole('form', { name: 'Report for Hooli' });
+    expect(await form.getByLabel('Time zone').inputValue()).toBe(Intl.DateTimeFormat().resolvedOptions().timeZone);
+    await form.getByLabel('Time', { exact: true }).fill('07:05');
+    await Promise.all([page.waitForEvent('load'), form.getByRole('button', { name: 'Save' }).click()]);
+    expect(await form.textContent()).toMatch(/is due on .* 07:05/);
+    await inspect('reports');
+    await press('Stop');
+    expect(await form.textContent()).toContain('Its owner gets no report.');
+  });
+
   it('finds an export again', async () => {
     await page.goto('/shop/exports');
     await pressTwice('Start the export');
@@ -446,6 +458,7 @@ describeInBrowser('a visitor of the shop', () => {
     expect(await shop.operations.count({ subject, handler: 'invoice' })).toMatchObject({ count: 100 });
     await page.goto(story);
     expect(await textOf()).toMatch(/Deliveries of the events with this subject: [\d,]+ pending, [\d,]+ succeeded/);
+    await inspect('rush');
     await page.goto('/');
     const seen = {
       hasComplaint: (await textOf()).includes('A customer writes'),
