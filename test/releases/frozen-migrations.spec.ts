@@ -13,7 +13,7 @@ const digestOf = (value: unknown): string =>
   createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 32);
 
 /** The release up to which the steps are frozen, and the digest of its files in migrations/functions. */
-const frozenAt = { release: '2.0.0', functions: 'none' };
+const frozenAt = { release: '3.0.0', functions: '560da31936137636445cf9833d9c36cf' };
 
 /**
  * Version, name and digest of the SQL of every released step. Never change a line: databases that have this version
@@ -97,6 +97,12 @@ const frozen: string[] = [
   '75 DeliveriesFindLaterPurges1771113600000 02966c59fa0ec1f0f9e7ab3d2c5895a3',
   '76 DeliveriesSubscribeAutomatically1771200000000 dfe1dff6133dbe632dd6bea0cf00a982',
   '77 DeliveriesOrderDedupeKeys1771286400000 d5a419abcc9d3b36a45ae5e4fd569203',
+  '78 DeliveriesConvertRowsOfOldProcesses1771372800000 b0ed3b7b6c5be3d36e6efac1d57a076e',
+  '79 DeliveriesStoreEnvironment1771459200000 fe1985840d555f90dd0e02b0f9720482',
+  '80 DeliveriesRememberEmailTransports1771545600000 2c6594ade0c0c639202222159ea3b3ca',
+  '81 DeliveriesStoreEventSchedules1771718400000 8d30b060137aeaf52dafadc2f58d214c',
+  '82 DeliveriesNoteRecordings1771804800000 be03e3ac7237d51b890ca82744fce6e1',
+  '83 DeliveriesIndexReports1771891200000 6b80f9a6de934bc834e50ab38fd91c0a',
 ];
 
 const lines = migrationSteps.map((step) => `${step.version} ${step.name} ${digestOf(frozenStatementsOf(step))}`);
