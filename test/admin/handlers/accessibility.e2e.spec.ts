@@ -119,7 +119,11 @@ describeInBrowser('the pages of handlers', () => {
     const context = await browser.context({ viewport: { width: 390, height: 1000 }, colorScheme: 'dark' });
     const page = await browser.page(context);
     await page.goto(`${url}schedules`);
-    await page.getByLabel('Remove report_due globex').click();
+    const remove = page.getByLabel('Remove report_due globex');
+    const placeBefore = await remove.boundingBox();
+    await remove.click();
+    // Otherwise a second tap would hit "Run now".
+    expect(await remove.boundingBox()).toEqual(placeBefore);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
     expect(await seriousFindings(page)).toEqual([]);
 

@@ -192,7 +192,7 @@ a > .clipped { text-decoration: inherit }
   .table td:not(.number, .control) > a { max-width: min(16rem, 62vw) }
   .table tbody tr .status { margin-inline-start: auto }
   [data-live=schedules] .table .control { flex-basis: 100%; margin-top: .5rem }
-  [data-live=schedules] .control .buttons { flex-wrap: wrap }
+  [data-live=schedules] .control .buttons { display: grid }
   .exact { display: inline; font-size: inherit }
   .exact::before { content: "· " }
   .table .status .detail { display: block; margin: 0 }
