@@ -3,6 +3,7 @@ import {
   copyLostReason,
   DeliveryStateError,
   type DeliveryStatus,
+  handlersChannel,
   hasHandlers,
   InvalidRequestError,
   isHold,
@@ -222,7 +223,7 @@ export class DashboardActions {
       const { wasInFlight } = await this.operations.cancel(readSingleValue(form, 'id'), { actor, restartAgeBehind });
       if (!wasInFlight) return undefined;
       const { channel } = await this.operations.show(readSingleValue(form, 'id'));
-      const was = hasHandlers(channel) ? 'running, and was told to stop' : 'being sent and may have arrived';
+      const was = channel === handlersChannel ? 'running, and was told to stop' : 'being sent and may have arrived';
       return { tone: 'plain', text: [`Cancelled. It was ${was}.`] };
     },
     pause: async (form, actor, view) => {
