@@ -12,7 +12,7 @@ export const mutants = [
   {
     rule: 'A call during the rollback of dataSource.transaction stores nothing',
     file: 'libs/queue/src/database/transaction/late-calls.ts',
-    test: 'test/queue/database/transactions/atomic/data-source.slow.spec.ts',
+    test: 'test/queue/database/transactions/ordinary-code/ending-transactions.slow.spec.ts',
     changes: [["=== 'rolled back') return ways.rolledBack();", "=== 'rolled back') break;"]],
   },
   {
