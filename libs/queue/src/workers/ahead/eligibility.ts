@@ -12,7 +12,7 @@ export function handlersThatMayWait(channel: Channel): ReadonlySet<string> {
     const ownLimit = rules.perSecond ?? rules.perSecondPerTenant ?? rules.globalConcurrency ?? rules.batchSize;
     const needsScanAtStart = ownLimit !== undefined || rules.hasPriority || handlers?.limit?.handlers.has(name);
     // A crash costs a waiting claim an attempt, which matters with `maxAttempts` or a list of delays.
-    // Email handlers have no settings of their own.
+    // Some channels have no settings for each of their handlers.
     const hasUnlimitedAttempts = movableBackoffOf(channel.lanes?.get(name) ?? channel) !== undefined;
     if (hasUnlimitedAttempts && !needsScanAtStart) names.add(name);
   }
