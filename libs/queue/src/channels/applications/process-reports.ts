@@ -1,38 +1,33 @@
 import { randomUUID } from 'node:crypto';
-import { hostname } from 'node:os';
 import { type BeforeApplicationShutdown, Injectable } from '@nestjs/common';
-import { DeliveriesLogger, libraryVersion } from '../../../../options/src';
+import { DeliveriesLogger } from '../../../../options/src';
 import { withTimeout } from '../../../../utils/src';
-import { type Channel, ChannelRegistry } from '../registry/channel-registry';
-import { KnownHandlers, type StoredHandler } from '../registry/known-handlers';
+import { ChannelRegistry } from '../registry/channel-registry';
+import { KnownHandlers } from '../registry/known-handlers';
 import { UnwantedEvents } from '../registry/unwanted-events';
 import { codeOf, isOutage } from '../../database/connections/connection-errors';
 import { OwnDatabase } from '../../database/connections/own-database';
-import type { NextEventTicks } from '../../core/calendar/recurrence';
 import type { DueWork } from '../../core/delivery/due-work';
 import { DeliveriesOptionsError } from '../../core/errors';
 import { thisApplication } from '../../core/process/application';
 import { Loop } from '../../core/process/loop';
 import { hasShutdownHooks } from '../../core/process/shutdown-hooks';
 import { Queue } from '../../database/queue';
-import { NamedSql, type SqlRunner } from '../../database/connections/named-sql';
-import { requireRights } from '../../database/rights/required-rights';
+import type { SqlRunner } from '../../database/connections/named-sql';
 import { WakeUps } from '../../database/wake-up/wake-ups';
-import { onlyRow } from '../../database/connections/only-row';
-import { describeInterruptedWork } from './interrupted-work';
-import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
-import { type Occupancy, occupancySql } from './mismatches.sql';
-import { refuseConflictingNewcomer } from './newcomers';
-import { RecordedTypes, type RecordingTimes } from './recorded-types';
-import type { Workload } from './workloads';
+import { Admission } from './admission';
+import { DrainReports } from './drain-reports';
+import { LocalWork } from './local-work';
+import { MismatchWarnings } from './mismatch-warnings';
+import { RecordedTypes } from './recorded-types';
+import { ReportWaits } from './report-waits';
+import { type ProcessState, ReportWriter } from './report-writer';
 import { Retentions } from './retentions';
-import { sendingRights } from './sending-rights';
 
-/**
- * The time between two reports of a process in ms, unless `pollInterval` is longer. A process counts as live for three
- * intervals.
- */
+/** The time between two reports of a process in ms, unless `pollInterval` is longer. */
 const reportIntervalMs = 60_000;
+/** For how many report intervals a process counts as live after a report. */
+const liveIntervals = 3;
 /** After this many report intervals, a report is sent by itself instead of waiting to share a poll's transaction. */
 const overdueFactor = 1.5;
 /** The delay before a failed report is repeated, in ms. */
@@ -48,12 +43,6 @@ const shutdownTimeoutMs = 1_000;
 const hooksRecheckDelayMs = 250;
 /** The delay before a changed setting is reported, in ms. Changes in quick succession share a report. */
 const changeReportDelayMs = 1_000;
-
-/** How long recording waits for the report of an event type that another application may need, in ms. */
-const recordedTypeTimeoutMs = 2_000;
-
-/** How many characters of a sender `delivery_processes` keeps. */
-const maxSenderLength = 400;
 
 /** What one report does besides storing the state of the process. */
 interface ReportOptions {
@@ -71,35 +60,15 @@ interface ReportOptions {
   readonly extraWork?: (run: SqlRunner) => Promise<unknown>;
 }
 
-/** What a process is about to do for the first time. */
-type Entry = 'start' | 'drain';
-
-/** Why a report was not accepted, if it was that of a newcomer or of a barred process. */
+/** The error with which {@link Admission} has refused a report: that of a newcomer, or of a barred process. */
 type Refusal = DeliveriesOptionsError | undefined;
 
 /**
- * Stores the report of a process, subscribes the handlers that miss events, and returns those of all applications. The
- * reference to `may_send` makes PostgreSQL store the report first.
- */
-const reportSql = new NamedSql(
-  ['report', 'processId', 'eventRetentionMs', 'retentions', 'hasShutdownHooks'],
-  (schema) => `
-SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may_read,
-       ${schema}.report_application($processId),
-       ${schema}.report_event_retention($processId, $eventRetentionMs),
-       ${schema}.report_retentions($processId, $retentions::text::jsonb),
-       ${schema}.report_shutdown_hooks($processId, $hasShutdownHooks) AS has_hooks,
-       ${schema}.note_backlogs(), ${schema}.next_event_ticks() AS event_ticks,
-       set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true),
-       set_config('enable_bitmapscan', 'off', true)
-  FROM ${schema}.report_process($report::text::jsonb) AS may_send,
-       ${schema}.review_subscriptions(CASE WHEN may_send IS NOT NULL THEN $processId::uuid END)`,
-);
-
-/**
- * Sends this process's heartbeat to `delivery_processes`, with what it runs and records, and logs mismatches with other
- * applications. A missing right, production's mark or the refusal of a newcomer stops the start, but a failed report
- * doesn't.
+ * Sends this process's heartbeat to `delivery_processes`, with what it runs and records. A missing right, production's
+ * mark or the refusal of a newcomer stops the start, but a failed report doesn't.
+ *
+ * This class decides when a report is sent. In each one, {@link Admission} may refuse the process, {@link ReportWriter}
+ * stores the report, and {@link MismatchWarnings} compares it with those of other applications.
  */
 @Injectable()
 export class ProcessReports implements BeforeApplicationShutdown {
@@ -117,12 +86,6 @@ export class ProcessReports implements BeforeApplicationShutdown {
   scheduledTypes: readonly string[] | undefined;
   /** Whether a report of this process is stored. */
   private hasReported = false;
-  /** Whether a drain of this process has passed the comparison with other processes. */
-  private hasDrained = false;
-  /** The roles in which this process has been found to be no newcomer. */
-  private readonly knownRoles = new Set<'recorder' | 'sender'>();
-  /** Whether this process has found the report of another one. */
-  private hasSeenOthers = false;
   /** The time between two regular reports, in ms. */
   private readonly intervalMs: number;
   /** When this process started, by `performance.now()`. */
@@ -132,44 +95,65 @@ export class ProcessReports implements BeforeApplicationShutdown {
   /** When the next report must be sent even without a poll, by `performance.now()`. */
   private overdueAt = Infinity;
   private readonly recorded = new RecordedTypes();
-  /** The reports that recording has waited for, by event type or by the destination of a handler. */
-  private readonly awaitedReports = new Map<string, Promise<unknown>>();
-  /** The read of the stored handlers, if a startup hook has recorded an event. */
-  private earlyHandlersRead: Promise<unknown> | undefined;
-  /** The channels that this process has drained. Reports list them as sent, even without workers. */
-  private readonly drainedChannels = new Set<string>();
   /** The end of the chain of reports, which the next report waits for. */
   private lastReport: Promise<Refusal> = Promise.resolve(undefined);
-  /** The keys of the current mismatches that have been logged, so that each is logged once. */
-  private loggedMismatchKeys = new Set<string>();
   /** How many reports have shared a poll's transaction. Every second one looks for mismatches. */
   private pollReportCount = 0;
   /** Whether the last report failed. */
   private isFailing = false;
+  /** Whether this process had shutdown hooks at its last report. */
+  private hadShutdownHooks = false;
   /**
-   * Whether this process had shutdown hooks at its last report. Null if it may still enable them, and so has to report
-   * again.
+   * Whether another report must say if this process has shutdown hooks. The database leaves that undecided at a start
+   * without hooks if another process of the application had them.
    */
-  private hadShutdownHooks: boolean | null = false;
+  private areHooksUndecided = false;
   /** Whether timers may send reports; see {@link continueInBackground}. */
   private isInBackground = false;
+  private readonly work: LocalWork;
+  private readonly admission: Admission;
+  private readonly writer: ReportWriter;
+  private readonly warnings: MismatchWarnings;
+  private readonly drains: DrainReports;
+  private readonly waits: ReportWaits;
 
   constructor(
     private readonly database: OwnDatabase,
-    private readonly channels: ChannelRegistry,
+    channels: ChannelRegistry,
     private readonly handlers: KnownHandlers,
     private readonly unwanted: UnwantedEvents,
     private readonly queue: Queue,
-    private readonly retentions: Retentions,
+    retentions: Retentions,
     private readonly wakeUps: WakeUps,
   ) {
     this.intervalMs = Math.max(reportIntervalMs, queue.options.pollInterval);
-    handlers.onChange = () => this.reportWithin(changeReportDelayMs);
+    this.work = new LocalWork(this.application, queue, channels, handlers);
+    this.admission = new Admission(database, queue, handlers, this.work);
+    this.writer = new ReportWriter(this.id, queue, channels, handlers, unwanted, retentions, this.work);
+    this.warnings = new MismatchWarnings(this.id, queue, this.work);
+    this.drains = new DrainReports(queue, channels, this.work, this.admission, (isFirstDrain) =>
+      this.queueReport({ drains: true, isFirstDrain }),
+    );
+    this.waits = new ReportWaits(database, queue, handlers, this.recorded, {
+      isStarting: () => this.isStarting,
+      isStopped: () => this.loop.isStopped,
+      queueUpdate: () => this.queueReport({ isUpdate: true }),
+    });
+    this.registerCallbacks();
+  }
+
+  /**
+   * Lets changes of handlers and the steps of the start call this class. `KnownHandlers` and `ApplicationStart` take
+   * callbacks, because they are in lower layers, which may not import this one.
+   */
+  private registerCallbacks(): void {
+    const { options, start } = this.queue;
+    this.handlers.onChange = () => this.reportWithin(changeReportDelayMs);
     // A command doesn't report, unless it drains.
-    if (queue.options.passive) return;
+    if (options.passive) return;
     // This comes first, so that a newcomer is refused before anything is written.
-    queue.start.checks.unshift(() => this.admit('start', this.chosenChannels()));
-    queue.start.beforeWork = () => this.reportStart();
+    start.checks.unshift(() => this.admission.admit('start', this.work.chosenChannels()));
+    start.beforeWork = () => this.reportStart();
   }
 
   /** Time since the start of this process, in ms. */
@@ -179,47 +163,16 @@ export class ProcessReports implements BeforeApplicationShutdown {
 
   /** Whether this process has workers, or has drained. */
   get sends(): boolean {
-    return this.sentChannels().length > 0;
+    return this.work.sentChannels().length > 0;
   }
 
   /**
-   * Checks that this process may begin to send these channels. The testing kit starts no workers by default, and has
-   * its own error for production's tables.
-   *
-   * @throws DeliveriesOptionsError on production's tables, for a role that lacks a right, and for a newcomer that would
-   *   share its work
-   */
-  private admit(entry: Entry | undefined, channels: readonly Channel[]): Promise<void> {
-    const { environment, options } = this.queue;
-    return this.database.read(async (run) => {
-      await environment.read(run);
-      if (channels.length > 0 && !(entry === 'start' && environment.inTests)) {
-        this.refuseIfBarred(entry === 'start' ? 'workers' : 'request');
-        await requireRights(run, options.schema, sendingRights(this.queue, channels, this.handlers.local));
-      }
-      if (!entry || (environment.isBarred && environment.inTests)) return;
-      const added = entry === 'drain' ? channels.map(({ name }) => name) : [];
-      await this.checkNewcomer(run, this.workload(added), entry === 'drain');
-    });
-  }
-
-  /** Refuses a newcomer that would share its work. An application that is known in this role stays so. */
-  private async checkNewcomer(run: SqlRunner, workload: Workload, drains: boolean): Promise<void> {
-    const role = workload.channels.length > 0 ? 'sender' : 'recorder';
-    if (this.knownRoles.has(role)) return;
-    const isNewcomer = await refuseConflictingNewcomer(run, this.queue, workload, drains);
-    if (!isNewcomer) this.knownRoles.add(role);
-  }
-
-  /**
-   * Refuses to start workers, or to send on request, on production's tables. With `run: []`, a barred process also goes
-   * without the workers of channels that were opened at run time, so that the cure in the error always works.
+   * Refuses to start workers, or to send on request, on production's tables.
    *
    * @throws DeliveriesOptionsError
    */
   refuseIfBarred(work: 'workers' | 'request'): void {
-    const { environment, options } = this.queue;
-    if (environment.isBarred && (work === 'request' || options.run?.length !== 0)) throw environment.refusal(work);
+    this.admission.refuseIfBarred(work);
   }
 
   /**
@@ -258,42 +211,14 @@ export class ProcessReports implements BeforeApplicationShutdown {
     await this.queueReport();
   }
 
-  /**
-   * Reports that this process drains these channels. It then counts as running them for an hour, even after it has
-   * stopped.
-   *
-   * @throws DeliveriesOptionsError on production's tables, for a missing right, and for a newcomer that would share its
-   *   work; the driver's error
-   */
-  async reportDrain(channels: readonly string[]): Promise<void> {
-    const isFirstDrain = !this.hasDrained;
-    // A report may fail without an error, but a drain must not begin without the comparison.
-    const isNew = ({ name }: Channel): boolean => channels.includes(name) && !this.drainedChannels.has(name);
-    const added = this.channels.all().filter(isNew);
-    if (isFirstDrain || added.length > 0) await this.admit(isFirstDrain ? 'drain' : undefined, added);
-    await this.reportSending(channels, isFirstDrain);
-    this.hasDrained = true;
+  /** Admits and reports a drain; see {@link DrainReports.reportDrain}. */
+  reportDrain(channels: readonly string[]): Promise<void> {
+    return this.drains.reportDrain(channels);
   }
 
-  /**
-   * Reports the first time that this process sends a single delivery of a channel on request.
-   *
-   * @throws DeliveriesOptionsError on production's tables
-   */
-  async reportSendByHand(channel: string): Promise<void> {
-    if (!this.drainedChannels.has(channel) || this.queue.environment.isBarred) await this.reportSending([channel]);
-  }
-
-  /** Reports that this process sends these channels without permanent workers, and throws if it may not. */
-  private async reportSending(channels: readonly string[], isFirstDrain = false): Promise<void> {
-    for (const channel of channels) this.drainedChannels.add(channel);
-    const refusal = await this.queueReport({ drains: true, isFirstDrain });
-    if (refusal) {
-      this.drainedChannels.clear();
-      throw refusal;
-    }
-    // The report may have failed.
-    this.refuseIfBarred('request');
+  /** Reports a single send on request; see {@link DrainReports.reportSendByHand}. */
+  reportSendByHand(channel: string): Promise<void> {
+    return this.drains.reportSendByHand(channel);
   }
 
   /**
@@ -305,7 +230,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
     const age = performance.now() - this.reportedAt;
     const isDue = age >= reportIntervalMs || age + this.queue.options.pollInterval >= overdueFactor * this.intervalMs;
     // A command that continues a bulk action is no process of the application, unless it also sends.
-    if (isDue && (!this.queue.options.passive || this.drainedChannels.size > 0)) {
+    if (isDue && (!this.queue.options.passive || this.work.drainedChannels.size > 0)) {
       this.pollReportCount += 1;
       const extraWork = async (run: SqlRunner): Promise<void> => {
         rows = await run<Row>(statement);
@@ -341,43 +266,17 @@ export class ProcessReports implements BeforeApplicationShutdown {
     return events.flatMap(({ type }) => this.handlers.incomingFor(type));
   }
 
-  /**
-   * Waits for a report if a handler of another application may need these recorded events. That report subscribes the
-   * handler, and a job may exit before a timer sends it.
-   */
+  /** Waits for the report that subscribes other applications; see {@link ReportWaits.awaitReportForHandlers}. */
   awaitReportForHandlers(events: readonly { readonly type: string }[]): Promise<unknown> | undefined {
-    const awaitReport = (): Promise<unknown> | undefined =>
-      this.awaitReportOnce(events.flatMap(({ type }) => this.handlers.unsubscribedElsewhere(type)));
-    if (!this.isStarting || !this.queue.start.hasTables) return awaitReport();
-    this.earlyHandlersRead ??= withTimeout(recordedTypeTimeoutMs, this.readStoredHandlers());
-    return this.earlyHandlersRead.then(awaitReport);
-  }
-
-  /** Reads the handlers of all applications before the first report does. That report logs an error, so this doesn't. */
-  private readStoredHandlers(): Promise<void> {
-    return this.database
-      .rows<{ stored: StoredHandler[] }>(`SELECT ${this.queue.schema}.stored_handlers() AS stored`)
-      .then(([row]) => this.handlers.updateStored(row!.stored))
-      .catch(() => undefined);
+    return this.waits.awaitReportForHandlers(events);
   }
 
   /**
-   * Waits for a report of recorded types that caused no delivery, because their handler may be newer than the last
-   * report. Don't call it in a transaction, which may hold the only connection of the database.
+   * Waits for a report of types without a delivery, outside a transaction; see
+   * {@link ReportWaits.awaitReportOfUnwanted}.
    */
   awaitReportOfUnwanted(types: readonly string[]): Promise<unknown> | undefined {
-    return this.awaitReportOnce(types.filter((type) => this.recorded.has(type)));
-  }
-
-  /** Sends one report for the keys that are new, and waits for the reports of all keys. Never rejects. */
-  private awaitReportOnce(keys: readonly string[]): Promise<unknown> | undefined {
-    if (keys.length === 0 || this.loop.isStopped || !this.queue.start.hasTables) return undefined;
-    const newKeys = keys.filter((key) => !this.awaitedReports.has(key));
-    if (newKeys.length > 0) {
-      const report = withTimeout(recordedTypeTimeoutMs, this.queueReport({ isUpdate: true }));
-      for (const key of newKeys) this.awaitedReports.set(key, report);
-    }
-    return Promise.all(keys.map((key) => this.awaitedReports.get(key)!));
+    return this.waits.awaitReportOfUnwanted(types);
   }
 
   /** Makes the next report due in at most `ms`. */
@@ -386,10 +285,11 @@ export class ProcessReports implements BeforeApplicationShutdown {
     if (this.isInBackground) this.loop.wake(ms);
   }
 
-  /** Sends a report if one is overdue or the shutdown hooks have changed, and otherwise sets the timer again. */
+  /** Sends a report if one is overdue or the shutdown hooks need one, and otherwise sets the timer again. */
   private async reportIfOverdue(): Promise<void> {
     const remainingMs = this.overdueAt - performance.now();
-    if (remainingMs <= 0 || this.hadShutdownHooks !== hasShutdownHooks()) await this.queueReport({ isUpdate: true });
+    const mustReportHooks = this.areHooksUndecided || this.hadShutdownHooks !== hasShutdownHooks();
+    if (remainingMs <= 0 || mustReportHooks) await this.queueReport({ isUpdate: true });
     else this.loop.wake(Math.min(remainingMs, this.intervalMs));
   }
 
@@ -412,20 +312,25 @@ export class ProcessReports implements BeforeApplicationShutdown {
     this.reportedAt = performance.now();
     this.overdueAt = Infinity;
     this.hadShutdownHooks = hasShutdownHooks();
+    this.areHooksUndecided = false;
     const recordingTimes = this.recorded.snapshot();
     try {
       await this.database.transaction(async (run) => {
         await this.queue.environment.report(run, this.sends);
-        if (drains) this.refuseIfBarred('request');
-        if (isStart && this.chosenChannels().length > 0) this.refuseIfBarred('workers');
+        if (drains) this.admission.refuseIfBarred('request');
+        if (isStart && this.work.chosenChannels().length > 0) this.admission.refuseIfBarred('workers');
         if (isFirstDrain || this.isStarting) {
-          await this.checkNewcomer(run, this.workload(), isFirstDrain);
+          await this.admission.checkNewcomer(run, this.work.workload(), isFirstDrain);
         }
-        await this.storeReport(run, this.buildReport(recordingTimes, since, drains), {
-          findsMismatches,
-          isStart,
-          isUpdate,
-        });
+        const state: ProcessState = {
+          startedAt: this.startedAt,
+          recordingTimes,
+          since,
+          livesForMs: liveIntervals * this.intervalMs,
+          drains,
+          stops: this.loop.isStopped,
+        };
+        await this.storeReport(run, state, { findsMismatches, isStart, isUpdate });
         await extraWork?.(run);
       }, statementTimeoutMs);
       this.isFailing = false;
@@ -435,6 +340,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
       if (backfills.length > 0) this.wakeUps.committed(backfills);
       this.reportWithin(overdueFactor * this.intervalMs);
     } catch (error) {
+      // In a report, only the checks of the admission throw this class of error.
       if (error instanceof DeliveriesOptionsError) {
         // The next report must repeat what this one would have stored.
         this.reportedAt = since;
@@ -453,167 +359,22 @@ export class ProcessReports implements BeforeApplicationShutdown {
     return !this.hasReported && !this.queue.start.isComplete;
   }
 
-  /** Runs the statements of a report, updates the known handlers, and warns of mismatches if asked to. */
+  /** Stores a report, takes over what the database answers, and warns of mismatches if asked to. */
   private async storeReport(
     run: SqlRunner,
-    contents: object,
-    { findsMismatches, isStart, isUpdate }: ReportOptions,
+    state: ProcessState,
+    { findsMismatches, isStart, isUpdate }: Record<'findsMismatches' | 'isStart' | 'isUpdate', boolean>,
   ): Promise<void> {
-    const { schema, options } = this.queue;
-    // A command may run without the options of the application.
-    const eventRetentionMs = options.passive ? null : options.eventRetention;
-    const rows: {
-      may_read: boolean;
-      has_hooks: boolean | null;
-      stored: StoredHandler[];
-      event_ticks: NextEventTicks;
-    }[] = await run(reportSql, {
-      report: JSON.stringify(contents),
-      processId: this.id,
-      eventRetentionMs,
-      retentions: options.passive ? null : this.retentions.toReport(),
-      hasShutdownHooks: isStart && !this.hadShutdownHooks ? null : this.hadShutdownHooks,
-    });
-    const offSchedules = this.handlers.local.flatMap(({ channel, name, offBy }) =>
-      offBy ? { channel, name, offBy } : [],
-    );
-    if (offSchedules.length > 0) {
-      await run(`SELECT ${schema}.report_off_schedules($1, $2::text::jsonb)`, [this.id, JSON.stringify(offSchedules)]);
-    }
-    if (this.queue.hasEmailTransport && !this.queue.environment.inTests) {
-      await run(`SELECT ${schema}.report_email_sender($1, $2)`, [this.id, this.emailSender()]);
-    }
-    const row = rows[0]!;
-    this.hadShutdownHooks = row.has_hooks;
+    // At the start, the process may still enable its shutdown hooks.
+    const row = await this.writer.write(run, state, isStart && !this.hadShutdownHooks ? null : this.hadShutdownHooks);
+    this.hadShutdownHooks = row.has_hooks ?? false;
+    this.areHooksUndecided = row.has_hooks === null;
     this.handlers.updateStored(row.stored);
     this.scheduledTypes = Object.keys(row.event_ticks ?? {});
+    const { passive } = this.queue.options;
     // After a failure, the report skips the comparison, in case that read was the cause.
-    if (!findsMismatches || !row.may_read || this.isFailing || this.loop.isStopped || options.passive) return;
-    if ((isStart || isUpdate) && !this.hasSeenOthers) {
-      const { hasOthers, hasDeliveries } = onlyRow<Occupancy>(await run(occupancySql(schema), [this.id]));
-      this.hasSeenOthers = hasOthers;
-      // Without another report, the only mismatch is a missing handler, which the regular reports look for too.
-      if (!hasOthers && !(isStart && hasDeliveries)) return;
-    }
-    this.warnOfMismatches(await findMismatches(run, schema));
-    if (isStart && this.hasSeenOthers) await this.warnOfInterruptedWork(run);
-  }
-
-  /** Logs a warning if an earlier process on this host ended in the middle of attempts. */
-  private async warnOfInterruptedWork(run: SqlRunner): Promise<void> {
-    const warning = await describeInterruptedWork(run, this.queue.schema, this.id, this.sentChannels());
-    if (warning) this.logger.warn(warning);
-  }
-
-  /** Returns the channels for which this process has workers, or that it has drained. */
-  private sentChannels(): Channel[] {
-    return this.queue.environment.isBarred ? [] : this.chosenChannels();
-  }
-
-  /** Returns the channels that this process sends unless it is barred. */
-  private chosenChannels(): Channel[] {
-    const { options } = this.queue;
-    return this.channels
-      .all()
-      .filter(
-        ({ name, workers, opened }) =>
-          this.drainedChannels.has(name) || (workers > 0 && (opened || (options.run?.includes(name) ?? true))),
-      );
-  }
-
-  /** Returns the default sender of this process's queued emails, as it is stored. */
-  private emailSender(): string | null {
-    const sender = this.queue.environment.inTests ? undefined : this.queue.queuedEmails?.defaultSender;
-    return sender === undefined ? null : Array.from(sender).slice(0, maxSenderLength).join('');
-  }
-
-  /** Returns what this process would run if it drained these channels too. */
-  private workload(drained: readonly string[] = []): Workload {
-    const channels = [...new Set([...this.sentChannels().map(({ name }) => name), ...drained])];
-    return {
-      application: this.application.name,
-      schema: getApplicationSchema(this.queue),
-      isProduction: this.queue.environment.isProduction,
-      emailSender: this.emailSender(),
-      channels,
-      handlers: this.handlers.local.filter(({ channel, isOff }) => channels.includes(channel) && !isOff),
-    };
-  }
-
-  /**
-   * Builds the report of this process, which is the argument of the database function `report_process`.
-   *
-   * @param since the time up to which recorded events were reported
-   */
-  private buildReport(recordingTimes: RecordingTimes, since: number, drains: boolean): object {
-    const { application } = this;
-    const { environment, options } = this.queue;
-    const now = performance.now();
-    const { channels } = this.workload();
-    const handlers = this.handlers.local.flatMap(({ channel, name, sources, ...handler }) => {
-      const { transactional, latestOnly, timing, perSecond, globalConcurrency, lateAfter } = handler;
-      const channelSettings = this.channels.get(channel)!;
-      const { retention, maxAge, sendTimeout, maxAttempts, retry } =
-        channelSettings.lanes?.get(name) ?? channelSettings;
-      return sources.map(({ destination, type, isBuiltInEvent }) => ({
-        channel,
-        destination,
-        name,
-        type,
-        // A laptop must leave no subscription on production's tables.
-        subscribed: type !== null && options.handlers?.subscribe === true && !environment.isBarred,
-        runs: channels.includes(channel) && this.handlers.mayRun(channel, name),
-        settings: {
-          retention,
-          cleansUp: options.cleanUpInterval !== undefined,
-          maxAge,
-          sendTimeout,
-          transactional,
-          latestOnly,
-          timing,
-          perSecond,
-          perSecondPerTenant: handler.perSecondPerTenant,
-          globalConcurrency,
-          lateAfter,
-          shown: { ...handler.shown, concurrency: channelSettings.caps?.get(name), maxAttempts, retry },
-          reactions: this.handlers.localReactionsTo(destination, 'gaveUp'),
-          isBuiltInEvent,
-          ...(type !== null && {
-            subscribe: options.handlers?.subscribe ?? 'automatic',
-            isProduction: environment.isProduction,
-          }),
-        },
-      }));
-    });
-    return {
-      id: this.id,
-      application: application.name,
-      version: application.version,
-      libraryVersion,
-      host: hostname(),
-      pid: process.pid,
-      schema: getApplicationSchema(this.queue),
-      isProduction: environment.isProduction,
-      channels,
-      handlers,
-      // Times are sent as ages, because the clocks of process and database may differ.
-      recorded: Object.fromEntries(
-        [...recordingTimes].filter(([, at]) => at >= since).map(([type, at]) => [type, now - at]),
-      ),
-      unwanted: this.unwanted.toReport(),
-      age: now - this.startedAt,
-      livesFor: 3 * this.intervalMs,
-      drains,
-      stops: this.loop.isStopped,
-    };
-  }
-
-  /** Logs each mismatch that the previous comparison didn't find. */
-  private warnOfMismatches(mismatches: readonly Mismatch[]): void {
-    for (const { key, problem, action } of mismatches) {
-      if (!this.loggedMismatchKeys.has(key)) this.logger.warn(`${problem} ${action}`);
-    }
-    this.loggedMismatchKeys = new Set(mismatches.map(({ key }) => key));
+    if (!findsMismatches || !row.may_read || this.isFailing || this.loop.isStopped || passive) return;
+    await this.warnings.compare(run, { isStart, isUpdate });
   }
 
   /** Logs that a report has failed: as a warning if subscriptions depend on it, otherwise at level `debug`. */
@@ -626,14 +387,4 @@ export class ProcessReports implements BeforeApplicationShutdown {
       `This process could not report its handlers (${codeOf(error)}), and keeps trying. New subscriptions begin only when it succeeds.`,
     );
   }
-}
-
-/**
- * Returns the schema of the application's own tables: TypeORM's option, or the parameter `schema` of the URL, which
- * Prisma uses.
- */
-function getApplicationSchema({ dataSource, options }: Queue): string | null {
-  if (dataSource) return dataSource.driver.schema ?? null;
-  const url = options.connection?.connectionString ?? '';
-  return URL.canParse(url) ? new URL(url).searchParams.get('schema') : null;
 }
