@@ -20,9 +20,20 @@ const switchRoleSql = (role: string): string =>
  */
 const restoreRoleSql = `SELECT set_config('role', current_setting('deliveries.role'), true) AS role`;
 
+/** The status that `pg` reports for a connection that is in no transaction. */
+const idleStatus = 'I';
+
+/**
+ * The first parameter of a statement's `plain` form, in SQL. That form gets null instead of the call's token, because
+ * its sender checks that the transaction is open.
+ */
+const noToken = 'NULL';
+
 /**
  * Runs a statement with the role that the transaction began with, since a handler's role may have no access to the
  * queue's tables. PostgreSQL checks privileges before a statement runs, so the switch has to be a separate statement.
+ *
+ * @param values the statement's parameters after the token
  */
 export async function queryAsRole(
   role: string,
@@ -35,9 +46,10 @@ export async function queryAsRole(
   let switched: object[];
   let rows: object[];
   if (connection) {
-    if (client.hasEnded?.() || connection.getTransactionStatus?.() === 'I') throw tx.tooLate();
-    // Without parameters, both fit in one round trip.
-    const literals = ['NULL', ...values.map((value) => escapeLiteral(value))];
+    if (client.hasEnded?.() || connection.getTransactionStatus?.() === idleStatus) throw tx.tooLate();
+    // PostgreSQL runs two statements in one round trip only if the query has no parameters. So each value is escaped,
+    // and replaces its placeholder. The text is searched only once, so a placeholder within a value stays as it is.
+    const literals = [noToken, ...values.map((value) => escapeLiteral(value))];
     const inlined = statement.plain.text.replaceAll(/\$(\d+)/g, (_, number: string) => literals[Number(number) - 1]!);
     const results: unknown = await connection.query({ text: `${switchRoleSql(role)}; ${inlined}`, types: ownTypes });
     const [switchResult, statementResult] = results as [QueryResult, QueryResult];

@@ -9,7 +9,17 @@ import { longWaitMs } from './misuse-warnings';
 /** The first pause between two looks at a transaction whose COMMIT or ROLLBACK is on its way. Each next one doubles. */
 const firstPauseMs = 10;
 
-/** The state of a transaction at the start of a call. `unasked` means that only its client can send statements. */
+/**
+ * The state of a transaction at the start of a call. It decides the fate if the client refuses the call's first
+ * statement because the transaction has ended.
+ *
+ * - `{ xid }`: the transaction was open, so PostgreSQL can tell its fate by this id.
+ * - `aborted`: an earlier statement had failed, so the transaction counts as rolled back.
+ * - `unasked`: the id wasn't read, because only the client can send statements, or the transaction had ended already.
+ *   Unless the error tells the fate, the call has missed the transaction.
+ * - `unknown`: the read failed for another reason, or the client also rejects statements that have run. Only the error
+ *   can tell the fate.
+ */
 type EarlyState = { readonly xid: string } | 'aborted' | 'unasked' | 'unknown';
 
 /**
@@ -75,7 +85,9 @@ export class ServerFate {
 async function readEarlyState(tx: TransactionHandle): Promise<EarlyState> {
   const client = clientOf(tx);
   if (client.dropsLateResults) return 'unknown';
-  const connection = client.hasEnded && (await client.lentConnection?.());
+  // A lent connection may only be used while its transaction is open, so the client must be able to tell.
+  const canTellEnd = client.hasEnded !== undefined;
+  const connection = canTellEnd && (await client.lentConnection?.());
   if (!connection || client.hasEnded?.()) return 'unasked';
   const { rows } = await connection.query<{ xid: string }>('SELECT pg_current_xact_id()::text AS xid');
   return rows[0]!;

@@ -3,7 +3,8 @@
 //
 //   [WITH …] SELECT record_story(record_one($token, …), …) AS answer [FROM …]
 //
-// The INSERTs are in `migrations/functions`: `record_one.sql`, `record_many.sql` and `record_leased.sql`.
+// The INSERTs are in `migrations/functions`, at the repository's root: `record_one.sql`, `record_many.sql` and
+// `record_leased.sql`.
 import { takeOrdinalsSql } from '../../channels/order/ordinals.sql';
 import {
   answerStatement,

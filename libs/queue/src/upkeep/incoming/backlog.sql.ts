@@ -13,7 +13,9 @@ export const epochMicrosecondsSql = (time: string): string => `(extract(epoch FR
  * The front leaves out what preparation passes over. `ready_at` is the time of its commit, and is null before schema
  * version 30.
  *
- * `$destinations` are the handler's destinations in this process.
+ * `$destinations` are the handler's destinations in this process. `$cutOffsUs` has a cut-off for each of `$ids`, in
+ * microseconds since 1970: only a newer delivery that was created by then outdates the claimed one. `backlog-check.ts`
+ * chooses the cut-offs.
  */
 export const checkBacklogSql = new NamedSql(
   ['channel', 'handler', 'destinations', 'ids', 'cutOffsUs'],
@@ -50,8 +52,11 @@ export interface BacklogRow {
   readonly front_us: number | null;
   /** Whether only another version of the handler can prepare that event. */
   readonly is_foreign: boolean | null;
-  /** Whether the delivery has ended since its claim, or a newer one was prepared. */
+  /**
+   * True if the delivery has ended or been deleted since its claim, or if its key has a newer, unfinished delivery that
+   * was created by the cut-off. Otherwise it is null, which means no.
+   */
   readonly is_outdated: boolean | null;
-  /** Whether a newer delivery was prepared and purged. */
+  /** Whether a newer delivery was prepared and purged. Null means no. */
   readonly is_replaced: boolean | null;
 }

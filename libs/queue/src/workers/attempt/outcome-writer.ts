@@ -99,6 +99,7 @@ export class OutcomeWriter {
         if (mayBeCancelled) void this.parts.cancels.endLeases([claim], result.returning).then(end);
         else end();
       };
+      // A transactional handler has stored the outcome in its own transaction; see `handler-transaction.ts`.
       if (result.isStored) return onWritten({ result: 'settled' });
       this.parts.settler.settle(this.outcomeToWrite(call, decision, result, afterwards), onWritten);
     });

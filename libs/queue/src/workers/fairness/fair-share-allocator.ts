@@ -34,7 +34,10 @@ const slowForMs = minuteMs;
 /** How many members of each kind the allocator remembers. It forgets the oldest first. */
 const maxMembers = { fast: 10_000, slow: 1_000, waiting: 100, served: 20 };
 
-/** Identifies a member by its name and the name of its group, usually a lane and its tenant. */
+/**
+ * The name of a member and the name of its group, usually a lane and its tenant. Limits and speeds are kept by the
+ * member's name alone. The member `''` stands for the deliveries without a lane.
+ */
 export type MemberKey = Pick<Visit, 'group' | 'member'>;
 
 /**
@@ -56,6 +59,12 @@ export const memberKeyForClaim = ({ sharesAs, delivery }: Claim): MemberKey =>
  */
 export type CapacityCeilings = readonly (readonly [name: string, capacity: number])[];
 
+/** A slot in which a send is in flight. */
+interface UsedSlot {
+  /** When the slot's current send began, by `performance.now()`. */
+  readonly sendingSince: number;
+}
+
 /**
  * Shares the slots that a channel has in this process among groups, and the slots of a group among its members. Groups
  * are tenants with their lanes, or handlers with their tenants; see `ScanLayout`.
@@ -64,8 +73,8 @@ export type CapacityCeilings = readonly (readonly [name: string, capacity: numbe
  * scan.
  */
 export class FairShareAllocator {
-  /** The claims whose sends are running, and when each send began, by `performance.now()`. */
-  private readonly sendStartTimes = new Map<Claim, number>();
+  /** The slots that count against the shares, each by the claim that took it. */
+  private readonly usedSlots = new Map<Claim, UsedSlot>();
   /** The members (usually lanes) whose last send was fast. */
   private readonly fastMembers = new RecentMembers(maxMembers.fast, Infinity);
   /** The members (usually lanes) that are known to be slow, with the duration of their last send. */
@@ -98,7 +107,10 @@ export class FairShareAllocator {
     return visits;
   }
 
-  /** Returns the group and the member (usually tenant and lane) to whose shares a claim counts. */
+  /**
+   * Returns the group and the member (usually tenant and lane) to whose shares a claim counts. That is where scans find
+   * it, unless a subclass merges members.
+   */
   protected shareHolder(claim: Claim): MemberKey {
     return memberKeyForClaim(claim);
   }
@@ -110,7 +122,8 @@ export class FairShareAllocator {
   recordStarts(claims: readonly Claim[], visits: readonly VisitResult[] = []): void {
     const now = performance.now();
     for (const claim of claims) {
-      if (claim.delivery.lane !== null) this.sendStartTimes.set(claim, now);
+      // A delivery with an ordering key may lack a lane, and then has no share.
+      if (claim.delivery.lane !== null) this.usedSlots.set(claim, { sendingSince: now });
     }
     for (const { group, member, taken, hasMore } of this.mergeVisits(visits)) {
       if (member === '') continue;
@@ -127,7 +140,7 @@ export class FairShareAllocator {
   recordStartWithoutScan(claim: Claim): void {
     const { member, group } = this.shareHolder(claim);
     const now = performance.now();
-    this.sendStartTimes.set(claim, now);
+    this.usedSlots.set(claim, { sendingSince: now });
     this.servedMembers.add(member, group, now);
   }
 
@@ -141,7 +154,9 @@ export class FairShareAllocator {
     const { member, group } = this.shareHolder(claim);
     if (member === '') return;
     const now = performance.now();
-    if (claim.delivery.orderingKey !== null) this.sendStartTimes.set(claim, now);
+    // The key's next delivery is sent in the slot of the same claim. Without a new time, many quick sends would look
+    // like one slow send.
+    if (claim.delivery.orderingKey !== null) this.usedSlots.set(claim, { sendingSince: now });
     if (tookMs === undefined) return;
     if (tookMs < slowFromMs) {
       this.fastMembers.add(member, group, now);
@@ -156,7 +171,7 @@ export class FairShareAllocator {
 
   /** Stops counting a claim as a send in flight, once its slot is free. */
   releaseSlot(claim: Claim): void {
-    this.sendStartTimes.delete(claim);
+    this.usedSlots.delete(claim);
   }
 
   /**
@@ -195,7 +210,7 @@ export class FairShareAllocator {
     const lendableSlots = limits.free - this.rules.reservedSlots - Math.max(0, limits.spare);
     const slowMembers = this.slowMembers.current(performance.now());
     if (lendableSlots <= 0 || slowMembers.size === 0) return [];
-    const mayBorrow = waitsForLongerWork([...this.sendStartTimes.values()]);
+    const mayBorrow = waitsForLongerWork(Array.from(this.usedSlots.values(), ({ sendingSince }) => sendingSince));
     const waiting: string[] = [];
     const others: string[] = [];
     for (const [name, { group, tookMs }] of slowMembers) {
@@ -222,8 +237,8 @@ export class FairShareAllocator {
     const defaultGroupCapacity = groupsAreHandlers ? groupShare : this.rules.shareOfSlots(groupShare);
     const groups = new Map<string, number>();
     for (const [group, cap] of this.caps) groups.set(group, Math.min(cap, defaultGroupCapacity));
-    for (const claim of this.sendStartTimes.keys()) {
-      const { group } = memberKeyForClaim(claim);
+    for (const claim of this.usedSlots.keys()) {
+      const { group } = this.shareHolder(claim);
       groups.set(group, (groups.get(group) ?? defaultGroupCapacity) - 1);
     }
     for (const [group, ceiling] of groupCeilings) {
@@ -244,7 +259,8 @@ export class FairShareAllocator {
     // Later events overtake a lease that is being confirmed or returned. That shows if deliveries run one at a time.
     if (Math.min(cap, this.slots) === 1) return 0;
     let handlerCapacity = Math.min(cap, this.rules.groupShare);
-    for (const { delivery } of this.sendStartTimes.keys()) {
+    for (const { delivery } of this.usedSlots.keys()) {
+      // All deliveries of a handler have its name as their lane, whichever member they count to.
       if (delivery.lane === handler) handlerCapacity -= 1;
     }
     const capacity = Math.min(handlerCapacity, this.freeSlotsInFirstHalf());
@@ -278,7 +294,7 @@ export class FairShareAllocator {
 
   /** Returns how many more sends may start before half of the slots, rounded up, are in use. */
   private freeSlotsInFirstHalf(): number {
-    return Math.ceil(this.slots / 2) - this.sendStartTimes.size;
+    return Math.ceil(this.slots / 2) - this.usedSlots.size;
   }
 
   /**
@@ -291,7 +307,7 @@ export class FairShareAllocator {
     for (const [group, members] of this.activeMembersByGroup(now)) groups.set(group, sumGroupLoad(members));
     return {
       groups,
-      inFlight: this.sendStartTimes.size,
+      inFlight: this.usedSlots.size,
       knownSlow: this.slowMembers.current(now),
       isStarting: now - this.createdAt < activeForMs,
     };
@@ -315,11 +331,11 @@ export class FairShareAllocator {
     };
     for (const [name, { group }] of this.servedMembers.current(now)) findOrAdd(group, name);
     for (const [name, { group }] of this.waitingMembers.current(now)) findOrAdd(group, name).isWaiting = true;
-    for (const [claim, startedAt] of this.sendStartTimes) {
+    for (const [claim, { sendingSince }] of this.usedSlots) {
       const holder = this.shareHolder(claim);
       const member = findOrAdd(holder.group, holder.member);
       member.inFlight += 1;
-      if (now - startedAt >= slowFromMs) member.overdue += 1;
+      if (now - sendingSince >= slowFromMs) member.overdue += 1;
     }
     // A few slow answers among many fast ones don't make a member slow.
     for (const members of groups.values()) {

@@ -21,37 +21,53 @@ export function send(call: Call, timeoutMs: number, shutdown: Shutdown, errorDet
   return new Promise((resolve) => {
     // The next step of waiting for a channel that was aborted.
     let timer: NodeJS.Timeout | undefined;
+    // How many calls of `prolongUntil` are waiting for their work.
+    let prolongCount = 0;
+
+    const attempt = new AttemptInFlight(call, timeoutMs, abort);
+    lease.keep(() => abort(claimLostKind));
+    const returning = callAndResolve();
+    // This comes last, because it calls `onShutdown` immediately if the grace period is over already.
+    shutdown.add(onShutdown);
+
+    // Calls the channel, and resolves with its result unless `giveUp` came first.
+    async function callAndResolve(): Promise<void> {
+      const sent = await callChannel(call, attempt, errorDetails);
+      endAttempt();
+      shutdown.delete(onShutdown);
+      resolve(sent);
+    }
+
     // From now on, no result of the channel counts.
-    const endAttempt = (): void => {
+    function endAttempt(): void {
       attempt.end();
       attempt.onProlong = undefined;
       lease.release();
       clearTimeout(timer);
-    };
+    }
 
     // Resolves without the channel's result, although it may still be sending.
-    const giveUp = (): void => {
+    function giveUp(): void {
       endAttempt();
       resolve({ ...sameForAll(call, abortedOutcome(attempt.abortedFor!)), returning });
-    };
+    }
 
     // After a timeout, a late result counts for as long as the lease holds.
-    const waitForLeaseEnd = (): void => {
+    function waitForLeaseEnd(): void {
       lease.reportLate();
       timer = setTimeout(giveUp, Math.max(0, lease.left() - writeMarginMs));
-    };
+    }
 
-    const abort = (kind: string): void => {
+    function abort(kind: string): void {
       if (attempt.abortedFor !== undefined) return;
       lease.release();
       timer = setTimeout(kind === timeoutKind ? waitForLeaseEnd : giveUp, abortGraceMs);
       if (kind === timeoutKind) attempt.onProlong = prolongUntil;
       attempt.abort(kind);
-    };
+    }
 
     // Keeps an attempt that has timed out in flight until `work` ends; see `prolong`.
-    let prolongCount = 0;
-    const prolongUntil = async (work: Promise<unknown>): Promise<void> => {
+    async function prolongUntil(work: Promise<unknown>): Promise<void> {
       clearTimeout(timer);
       prolongCount += 1;
       if (prolongCount === 1) lease.prolong(giveUp);
@@ -60,20 +76,11 @@ export function send(call: Call, timeoutMs: number, shutdown: Shutdown, errorDet
       if (prolongCount > 0 || attempt.hasEnded) return;
       lease.release();
       timer = setTimeout(waitForLeaseEnd, abortGraceMs);
-    };
+    }
 
-    const onShutdown = (): void => (attempt.abortedFor === undefined ? abort(shutdownKind) : giveUp());
-
-    const attempt = new AttemptInFlight(call, timeoutMs, abort);
-    const untilItReturns = async (): Promise<void> => {
-      const sent = await callChannel(call, attempt, errorDetails);
-      endAttempt();
-      shutdown.delete(onShutdown);
-      resolve(sent);
-    };
-    lease.keep(() => abort(claimLostKind));
-    const returning = untilItReturns();
-    // This comes last, because it calls `onShutdown` immediately if the grace period is over already.
-    shutdown.add(onShutdown);
+    function onShutdown(): void {
+      if (attempt.abortedFor === undefined) abort(shutdownKind);
+      else giveUp();
+    }
   });
 }
