@@ -279,8 +279,8 @@ export { declareEventType } from './channels/registry/unwanted-events';
 // Ordering keys, pauses and rate limits
 export { isOutdated, replacedBySql } from './channels/order/latest-only.sql';
 export { inSubjectKeys, isAgeless, isSubjectKey, pendingInLane } from './channels/order/subject-keys';
+export { ChannelPauses } from './channels/pause/channel-pauses';
 export {
-  ChannelPauses,
   everyChannel,
   isHold,
   isOwnPause,
@@ -289,7 +289,7 @@ export {
   lanePaused,
   pausedAsCopy,
   pausedByOption,
-} from './channels/pause/channel-pauses';
+} from './channels/pause/pauses.sql';
 export { endHolds } from './channels/pause/lane-holds.sql';
 export { inHeldHandler, laneHeld } from './channels/pause/lane-row.sql';
 export { ProbedPause, type Trouble } from './channels/pause/probed-pause';

@@ -1,6 +1,6 @@
 // What all kinds of mismatches share.
 import { secondMs } from '../../../../utils/src';
-import type { HandlerDestination } from './mismatches.sql';
+import type { HandlerDestination } from './mismatch-facts';
 
 /** A way in which the applications on one database don't fit together. */
 export interface Mismatch {

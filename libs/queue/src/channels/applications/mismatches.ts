@@ -1,6 +1,7 @@
 // Compares the reports of all processes on one database, and finds the ways in which their applications don't fit
 // together. `mismatches.sql.ts` reads the facts, and each kind of mismatch has a file that derives it from them.
-import { coveringReplaySql, type MismatchFacts, factsSql } from './mismatches.sql';
+import { coveringReplaySql, factsSql } from './mismatches.sql';
+import type { MismatchFacts } from './mismatch-facts';
 import type { SqlRunner } from '../../database/connections/named-sql';
 import { deploymentOverlapSeconds, epochSecondsToDate, type Mismatch } from './mismatch';
 import { findMissedEvents } from './missed-events';

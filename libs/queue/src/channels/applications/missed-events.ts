@@ -2,7 +2,7 @@
 //
 // A deployment causes that for a while, so the mismatch appears only after `deploymentOverlapSeconds`. Outside
 // production, it appears at once if two different applications are involved.
-import type { MismatchFacts, ReportedHandler, ReportedProcess, UnsubscribedHandler } from './mismatches.sql';
+import type { MismatchFacts, ReportedHandler, ReportedProcess, UnsubscribedHandler } from './mismatch-facts';
 import {
   deploymentOverlapSeconds,
   describeRecorder,

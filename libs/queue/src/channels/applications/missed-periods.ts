@@ -1,6 +1,6 @@
 // What `missed-events.ts` and `subscription-gaps.ts` share: the period in which a handler has missed events, and the
 // replay that repairs it.
-import type { MismatchFacts, ReportedHandler, ReportedProcess } from './mismatches.sql';
+import type { MismatchFacts, ReportedHandler, ReportedProcess } from './mismatch-facts';
 import { destinationKey, epochSecondsToDate, type Mismatch } from './mismatch';
 
 /**

@@ -1,6 +1,6 @@
 import { outboxPrefix, webhooksChannel } from '../../core/built-in-channels/webhook-rows';
 import { handlerChannels } from '../../core/delivery/handler-rows';
-import type { MismatchFacts, ReportedProcess } from './mismatches.sql';
+import type { MismatchFacts, ReportedProcess } from './mismatch-facts';
 import { describeRecorder, epochSecondsToDate, type Mismatch, quoteName } from './mismatch';
 
 /** A channel class that a live process sends, and that an application lacks whose events cause no delivery. */

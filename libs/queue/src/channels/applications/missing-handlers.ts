@@ -1,5 +1,5 @@
 import { handlerNameOf, preparedOf } from '../../core/delivery/handler-rows';
-import type { MismatchFacts } from './mismatches.sql';
+import type { MismatchFacts } from './mismatch-facts';
 import { destinationKey, epochSecondsToDate, type Mismatch, quoteName } from './mismatch';
 
 /**

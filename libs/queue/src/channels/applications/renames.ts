@@ -1,5 +1,5 @@
 import { inboxSenderOf, preparedOf } from '../../core/delivery/handler-rows';
-import type { HandlerDestination, MismatchFacts } from './mismatches.sql';
+import type { HandlerDestination, MismatchFacts } from './mismatch-facts';
 import { epochSecondsToDate, type Mismatch, quoteName } from './mismatch';
 
 /** A handler that seems to have been renamed, and whose old name still has a subscription or pending deliveries. */

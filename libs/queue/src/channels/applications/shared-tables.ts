@@ -1,6 +1,6 @@
 // Finds environments or applications that share the queue's tables by mistake, and so take each other's deliveries.
 import { handlerChannels } from '../../core/delivery/handler-rows';
-import type { MismatchFacts, ReportedProcess } from './mismatches.sql';
+import type { MismatchFacts, ReportedProcess } from './mismatch-facts';
 import { queuedEmailHandler } from '../../core/built-in-channels/email-rows';
 import { deploymentOverlapSeconds, epochSecondsToDate, type Mismatch, quoteName } from './mismatch';
 

@@ -1,6 +1,6 @@
 // Finds the handlers that have subscribed by now, but have missed events before, as when a handler left the API before
 // its worker subscribed. The mismatch stays until a replay has covered those events.
-import type { MismatchFacts, ReportedHandler, ReportedProcess } from './mismatches.sql';
+import type { MismatchFacts, ReportedHandler, ReportedProcess } from './mismatch-facts';
 import { deploymentOverlapSeconds, destinationKey, epochSecondsToDate, type Mismatch, quoteName } from './mismatch';
 import { findRecordings, type MissedEvents, type MissedPeriod, replayAdvice } from './missed-periods';
 

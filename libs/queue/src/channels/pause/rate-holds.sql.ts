@@ -1,6 +1,6 @@
 // The statement that reads how long rate limits still hold lanes. `lane-row.sql.ts` explains the columns of a hold.
 import { NamedSql } from '../../database/connections/named-sql';
-import { lanePaused } from './channel-pauses';
+import { lanePaused } from './pauses.sql';
 import { holdOfLaneSql, isLongHold } from './lane-row.sql';
 
 /**

@@ -1,5 +1,5 @@
 // The statements with which the ticker reads and moves the cursors of schedules. `schedule-rows.ts` has their types.
-import { everyChannel, isPauseInForce } from '../../channels/pause/channel-pauses';
+import { everyChannel, isPauseInForce } from '../../channels/pause/pauses.sql';
 import { isUncheckedCopy } from '../../database/connections/copies.sql';
 import { NamedSql } from '../../database/connections/named-sql';
 import { hasScheduleOff, millisecondsSql, recordTicksSql, runsSchedule } from './schedule.sql';

@@ -1,4 +1,4 @@
-import { everyChannel, isPauseInForce } from '../../channels/pause/channel-pauses';
+import { everyChannel, isPauseInForce } from '../../channels/pause/pauses.sql';
 import { isUncheckedCopy } from '../../database/connections/copies.sql';
 
 /**

@@ -1,6 +1,6 @@
 // The SQL fragments that the statements of schedules share, here and in `libs/operations`. In the conditions, `s` is a
 // schedule, and `p` a row of `delivery_processes`.
-import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
+import { channelPaused, lanePaused } from '../../channels/pause/pauses.sql';
 import { scheduleDestinationSql } from '../../core/delivery/handler-rows';
 import { insertIncomingSql } from '../../core/delivery/incoming.sql';
 

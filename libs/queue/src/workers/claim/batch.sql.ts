@@ -1,5 +1,5 @@
 import { byId, claimable, claimedColumnsWithoutPosition, stillPending } from '../../core/delivery/row';
-import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
+import { channelPaused, lanePaused } from '../../channels/pause/pauses.sql';
 import { NamedSql } from '../../database/connections/named-sql';
 import { asyncCommit, dueColumns, leaseDueRowsSql } from './claim.sql';
 import { toTimestamp } from './floor-ranges.sql';

@@ -1,5 +1,5 @@
 import { databaseOid, isBeingRestored, isCopy, isInDoubt, isSubscribed } from '../../database/connections/copies.sql';
-import { everyChannel, pausedAsCopy, pausedByOption } from '../../channels/pause/channel-pauses';
+import { everyChannel, pausedAsCopy, pausedByOption } from '../../channels/pause/pauses.sql';
 import { NamedSql } from '../../database/connections/named-sql';
 
 /** The tables that {@link storeIdentitySql} needs to be fully restored. */

@@ -1,7 +1,7 @@
 import { singleFlight } from '../../../../utils/src';
 import { readSystemIdentifier } from '../../database/connections/copies.sql';
 import type { WorkerDatabase } from '../../database/connections/worker-database';
-import { everyChannel } from '../../channels/pause/channel-pauses';
+import { everyChannel } from '../../channels/pause/pauses.sql';
 import { type Obstacle, obstacleInWords } from '../../database/connections/obstacles';
 import { SchemaBehindError } from '../../core/errors';
 import type { RefusedClaims } from './refused-claims';

@@ -1,6 +1,6 @@
 import { afterTenantsOf, inTenantsOfHandler } from '../../core/delivery/handler-rows';
 import { claimable } from '../../core/delivery/row';
-import { lanePaused } from '../../channels/pause/channel-pauses';
+import { lanePaused } from '../../channels/pause/pauses.sql';
 import { isFarFromOver, isLongHold } from '../../channels/pause/lane-row.sql';
 import { knowsLane, mayTake } from './known-work.sql';
 import { lateTimes, maxLateRows } from './last-chance.sql';

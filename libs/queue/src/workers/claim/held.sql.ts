@@ -1,5 +1,5 @@
 import { byId, claimable, claimedColumns, stillPending } from '../../core/delivery/row';
-import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
+import { channelPaused, lanePaused } from '../../channels/pause/pauses.sql';
 import { firstParkedSql, lockDueLanesSql } from '../../channels/pause/parking.sql';
 import { chooseProbesSql } from '../../channels/pause/probes.sql';
 import { recordCrashesSql, dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';

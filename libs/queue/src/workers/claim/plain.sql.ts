@@ -1,5 +1,5 @@
 import { claimable, claimedColumnsWithoutPosition } from '../../core/delivery/row';
-import { channelPaused } from '../../channels/pause/channel-pauses';
+import { channelPaused } from '../../channels/pause/pauses.sql';
 import { asyncCommit, dueColumns, leaseDueRowsSql, recordCrashesSql } from './claim.sql';
 import { toTimestamp } from './floor-ranges.sql';
 

@@ -1,6 +1,6 @@
 import { isUncheckedCopy } from '../../database/connections/copies.sql';
 import { claimable, laneConditions, unleased } from '../../core/delivery/row';
-import { everyChannel, isPauseInForce } from '../../channels/pause/channel-pauses';
+import { everyChannel, isPauseInForce } from '../../channels/pause/pauses.sql';
 import { anyLaneDue } from '../../channels/pause/lane-row.sql';
 import { anyBecameDue, readyInKey, readyInLane } from './ready.sql';
 

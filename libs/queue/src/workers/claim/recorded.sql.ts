@@ -1,6 +1,6 @@
 import { type ClaimPath, stillPending, unfinished } from '../../core/delivery/row';
 import { startAge } from '../../channels/order/subject-keys';
-import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
+import { channelPaused, lanePaused } from '../../channels/pause/pauses.sql';
 import { holdOfLaneSql } from '../../channels/pause/lane-row.sql';
 import { dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
 import { isNotOvertaken } from './heads.sql';

@@ -1,4 +1,4 @@
-import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
+import { channelPaused, lanePaused } from '../../channels/pause/pauses.sql';
 import { holdOfLaneSql, isLongHold } from '../../channels/pause/lane-row.sql';
 import { type FloorColumn, lookupsInRanges, toMicroseconds, rangesSql, toTimestamp } from './floor-ranges.sql';
 import { knowsLane } from './known-work.sql';

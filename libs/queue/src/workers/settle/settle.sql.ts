@@ -3,7 +3,7 @@ import { storeRun } from '../../core/delivery/last-run';
 import { byId, claimedColumns, nullClaimColumns, stillPending, unfinished } from '../../core/delivery/row';
 import { NamedSql } from '../../database/connections/named-sql';
 import { startAge } from '../../channels/order/subject-keys';
-import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
+import { channelPaused, lanePaused } from '../../channels/pause/pauses.sql';
 import { laneHeld } from '../../channels/pause/lane-row.sql';
 
 /** The SQL condition that the attempt of delivery `d` is an extra one, which a person has asked for. */
