@@ -3,6 +3,9 @@ import { NamedSql } from '../../database/connections/named-sql';
 /**
  * Stores that a process catches up with the retries of these receivers, for at least `$forMs` more. It locks them in
  * the same order as the receivers' reports do, so that the two can't deadlock.
+ *
+ * The update compares the lane with `= ANY (ARRAY[…])`, because a plain equality can become a merge join or a hash join
+ * that reads all receivers. `byId` does the same for ids.
  */
 export const markCatchingUpSql = new NamedSql(
   ['channels', 'lanes', 'forMs'],

@@ -48,7 +48,7 @@ export class OutageCatchUp extends CatchUp {
     stops: Stops | undefined,
   ) {
     super(parts, receiver, stops);
-    this.stops.restsBeginAt = this.deploymentEndsAt;
+    this.stops.allowForDeployment(this.deploymentEndsAt);
     this.hungEndAt = this.nextStepAt + receiver.sendTimeoutMs + secondMs;
   }
 

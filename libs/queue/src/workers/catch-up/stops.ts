@@ -13,8 +13,9 @@ const stopsBeforeStrict = 2;
  * Decides when failures stop a catch-up, and lets it rest longer each time. After the rest, a success in this process
  * resumes it, with the retries that have the fewest attempts.
  *
- * Where jobs fail while each waits for something else, one success says nothing about the others. Without the rests,
- * every resumption would use up attempts at which their handler gives up.
+ * The rests protect jobs that fail for separate reasons, such as jobs that each wait for a different thing. When one of
+ * them succeeds, the others still fail. If every success resumed the catch-up, their early retries would use up their
+ * attempts, and their handler would give up too soon.
  */
 export class Stops {
   /** How often failures have stopped the catch-up, since it last had many successes. */
@@ -22,7 +23,7 @@ export class Stops {
   /** How many retries have succeeded since the last stop. */
   private successes = 0;
   /** The `performance.now()` before which a stop is followed by no rest. */
-  restsBeginAt = -Infinity;
+  private deploymentEndsAt = -Infinity;
   private restsUntil = -Infinity;
 
   /** How many failures in a row stop the catch-up. */
@@ -34,6 +35,14 @@ export class Stops {
     return performance.now() < this.restsUntil;
   }
 
+  /**
+   * Lets no stop begin a rest before `endsAt`, by `performance.now()`. In a rolling deployment, the old replicas stop a
+   * catch-up several times, and a rest would then ignore the successes of the repaired ones.
+   */
+  allowForDeployment(endsAt: number): void {
+    this.deploymentEndsAt = endsAt;
+  }
+
   addSuccesses(count: number): void {
     this.successes += count;
     if (this.successes >= minSuccessesForReset) this.inRow = 0;
@@ -42,7 +51,7 @@ export class Stops {
   addStop(): void {
     const now = performance.now();
     const restMs = restsMs[Math.min(this.inRow, restsMs.length - 1)]!;
-    this.restsUntil = now < this.restsBeginAt ? now : now + restMs;
+    this.restsUntil = now < this.deploymentEndsAt ? now : now + restMs;
     this.inRow += 1;
     this.successes = 0;
   }
