@@ -377,7 +377,7 @@ export { AttemptTally, type CountedOutcome, countedOutcomes } from './workers/at
 export { attemptChannel, EndedAttempt } from './workers/attempt/ended-attempt';
 export { durationBounds, Durations } from './workers/attempt/durations';
 export { deliveryTimeStartMs } from './workers/attempt/delivery-time';
-export type { DeliveredByHand } from './workers/attempt/call-result';
+export type { DeliveredByHand } from './workers/attempt/finished-delivery';
 export { maxBriefHoldMs } from './workers/attempt/claim-returns';
 export { awaitsRandomBackoff } from './workers/catch-up/earliest-retry.sql';
 export { CatchUps } from './workers/catch-up/catch-ups';

@@ -5,7 +5,7 @@ import type { DeliveryDraft } from '../core/delivery/delivery';
 import { CommitWatch } from '../database/wake-up/commit-watch';
 import type { RecordedDelivery } from '../recording/record/plan';
 import { DeliveryRecorder } from '../recording/record/delivery-recorder';
-import type { DeliveredByHand } from '../workers/attempt/call-result';
+import type { DeliveredByHand } from '../workers/attempt/finished-delivery';
 import { DeliveryWorkers } from '../workers/worker/delivery-workers';
 
 /** The handler of a channel opened at run time. It has no `deliveries` method, so recorded events don't reach it. */

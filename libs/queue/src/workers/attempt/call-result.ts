@@ -1,11 +1,7 @@
-import type { Delivery } from '../../core/delivery/delivery';
 import type { Outcome } from '../../core/delivery/outcome';
-import type { Claim } from '../../core/delivery/row';
 import type { BacklogWait } from '../../upkeep/incoming/backlog-check';
 import { detailsOf } from '../send/outcome-details';
 import type { Sent } from '../send/call-channel';
-import type { Settlement } from '../settle/decide-settlement';
-import type { SettleResult } from '../settle/settler';
 import type { SendTimes } from './attempt-observer';
 
 /** How a call has ended. Admitting or performing the call returns this, and finishing it acts on it. */
@@ -38,34 +34,11 @@ export interface CallOutcomes extends Pick<Sent, 'outcomes' | 'listedErrors' | '
 export const returningOf = (result: CallResult): Promise<void> | undefined =>
   'returning' in result ? result.returning : undefined;
 
-/** Returns the result of a call that ends with this outcome before its channel is called. */
+/**
+ * Returns the result of a call that ends with this outcome before its channel is called. If a wait for a limit has
+ * timed out, the result is `requeued`, so that the deliveries keep their due times and their place in the queue.
+ */
 export const resultWithoutSend = (outcome: Outcome, deliveryCount: number, startedAt: number): CallResult =>
   detailsOf(outcome).hasWaitTimedOut
     ? { type: 'requeued' }
     : { type: 'outcomes', outcomes: Array<Outcome>(deliveryCount).fill(outcome), startedAt };
-
-/** Result of a delivery whose caller waits for the outcome. */
-export interface DeliveredByHand {
-  readonly delivery: Delivery;
-  /** Undefined if the delivery was not sent, because the reply to its claim arrived after the lease had expired. */
-  readonly settlement?: Settlement;
-  /**
-   * Whether the outcome was stored. `lost`: the claim was no longer valid; `unrecorded`: the outcome could not be
-   * written; `postponed`: the channel did not send the delivery.
-   */
-  readonly result: SettleResult | 'postponed';
-  /** The results of the further deliveries in the same call, if the handler has a `batchSize`. */
-  readonly others?: readonly DeliveredByHand[];
-}
-
-/**
- * What the caller does after a call:
- *
- * - `refill`: it frees its slot without waiting for the outcomes to be written
- * - `chain`: it sends the next delivery of the ordering key, which is claimed together with writing the outcome
- * - `report`: it returns what was written
- */
-export type AfterCall = 'refill' | 'chain' | 'report';
-
-/** The result for one delivery of a call. `next`: the next delivery of its ordering key, if that was claimed. */
-export type FinishedDelivery = DeliveredByHand & { readonly next?: Claim | undefined };

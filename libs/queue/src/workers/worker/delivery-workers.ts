@@ -16,7 +16,7 @@ import type { AttemptTally } from '../attempt/attempt-tally';
 import { inOwnContext } from '../../core/process/own-context';
 import { Ticker } from '../../upkeep/schedule/ticker';
 import { WakeUps } from '../../database/wake-up/wake-ups';
-import type { DeliveredByHand } from '../attempt/call-result';
+import type { DeliveredByHand } from '../attempt/finished-delivery';
 import { Drain, type DrainLimits } from './drain';
 import { LeaseSlots } from './lease-slots';
 import { PollScheduler } from './poll-scheduler';

@@ -3,7 +3,7 @@ import type { Claim } from '../../core/delivery/row';
 import { inOwnContext } from '../../core/process/own-context';
 import type { Preparer } from '../../upkeep/incoming/preparer';
 import type { AttemptRunner } from '../attempt/attempt-runner';
-import type { DeliveredByHand } from '../attempt/call-result';
+import type { DeliveredByHand } from '../attempt/finished-delivery';
 import type { ClaimByHand } from './claim-by-hand';
 import type { WorkerParts } from './worker-parts';
 
