@@ -311,6 +311,7 @@ describe('recipes that change a part of the application', () => {
       thumbnails: 2,
       invoice: 1,
       'product-index': 1,
+      'shop-index': 1,
       'price-feed': 1,
       'no-show': 1,
       quotes: 1,
