@@ -195,7 +195,8 @@ describe('throws DeliveryNotFoundError', () => {
   });
 
   it('with the nearest name for a handler that no process has', async () => {
-    const eventId = await withoutWorkers(echo).ask();
+    // The shared application's report is gone, because each test deletes the stored handlers.
+    const eventId = await (await fixture.startExports(echo, {}, noWorkers)).ask();
     const { operations } = await fixture.start([], noWorkers);
     const wait = (id: string, name: string) => operations.waitFor(id, name, { timeout: 0 });
     await expect(wait(eventId, 'exprot')).rejects.toThrow('No known handler has this name (did you mean "export"?).');
