@@ -65,6 +65,7 @@ it('supports all operations, prints one JSON document, records the actor, and st
     'email',
     'handlers',
     'mail',
+    'order_email',
     'partner_notification',
     'webhooks',
   ]);
