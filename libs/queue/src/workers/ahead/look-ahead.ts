@@ -54,11 +54,18 @@ export class LookAhead {
     private readonly parts: LookAheadParts,
   ) {
     this.handlers = handlersThatMayWait(channel);
+    const onReturned = (first: Claim): void => parts.onReturned(scanPathOf(first));
     const giveBack = (claims: readonly Claim[]): Promise<void> => {
-      this.paces.get(queueOf(claims[0]!))?.backOff();
-      return parts.claimer.giveBack(claims, ({ wasDueAt }) => wasDueAt);
+      const first = claims[0]!;
+      this.paces.get(queueOf(first))?.backOff();
+      // If the first try fails, the scan that follows it finds nothing, so the later one needs its own.
+      return parts.claimer.giveBack(
+        claims,
+        ({ wasDueAt }) => wasDueAt,
+        () => onReturned(first),
+      );
     };
-    this.room = new WaitingRoom(parts.gate, giveBack, (first) => parts.onReturned(scanPathOf(first)));
+    this.room = new WaitingRoom(parts.gate, giveBack, onReturned);
   }
 
   /** Whether claims wait for a slot, or are being returned. */

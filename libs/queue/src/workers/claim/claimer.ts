@@ -486,9 +486,10 @@ export class Claimer {
    * Gives claims back without counting an attempt. If PostgreSQL doesn't answer, it keeps trying in the background.
    *
    * @param dueAt when each delivery is due again, in microseconds since 1970
+   * @param onLateReturn called if only a try in the background has succeeded
    */
-  giveBack(claims: readonly Claim[], dueAt: (claim: Claim) => number): Promise<void> {
-    return this.returnClaims('deliveries_give_back', giveBackSql, claims, dueAt);
+  giveBack(claims: readonly Claim[], dueAt: (claim: Claim) => number, onLateReturn?: () => void): Promise<void> {
+    return this.returnClaims('deliveries_give_back', giveBackSql, claims, dueAt, onLateReturn);
   }
 
   /** Gives back claims whose deliveries have asked to wait until `dueAt`, and clears their last errors. */
@@ -502,19 +503,23 @@ export class Claimer {
     sql: typeof giveBackSql,
     claims: readonly Claim[],
     dueAt: (claim: Claim) => number,
+    onLateReturn?: () => void,
   ): Promise<void> {
     const values = {
       ids: claims.map(({ delivery }) => delivery.id),
       tokens: claims.map(({ token }) => token),
       dueUs: claims.map(dueAt),
     };
+    let tries = 0;
     await this.writeWithRetries(async () => {
+      tries += 1;
       const returnedRows: { id: string; token: string }[] = await this.database.query(name, sql, values);
       // The token is compared too, because this process may have claimed a delivery again after its lease expired.
       const returned = new Set(returnedRows.map(({ id, token }) => `${id} ${token}`));
       for (const { delivery, token, attempt } of claims) {
         if (!returned.has(`${delivery.id} ${token}`)) await this.uncountCrash(delivery.id, attempt);
       }
+      if (tries > 1) onLateReturn?.();
     });
   }
 
