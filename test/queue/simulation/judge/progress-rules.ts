@@ -101,8 +101,9 @@ export function promptWakeUps(ledger: Ledger): Rule {
     const isLaneIdle =
       isNew && first.recordedAt > lane.lastEndAt && ledger.countActive((job) => job.lane === lane) === 0;
     const hasRoom = (process: Process): boolean => {
-      const { ofChannel, freeTransactions } = usageOf(ledger, lane, process);
-      return ofChannel < 0.5 * lane.slots && freeTransactions > 2;
+      const { ofChannel, ofCustomer, freeTransactions } = usageOf(ledger, lane, process);
+      // A customer's share is half of the slots that aren't reserved, such as 9 of 20.
+      return ofChannel < 0.5 * lane.slots && ofCustomer < 0.45 * lane.slots && freeTransactions > 2;
     };
     const workers = ledger.workersOf(lane);
     return isLaneIdle && workers.length > 0 && workers.every(hasRoom);
