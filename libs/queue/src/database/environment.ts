@@ -52,9 +52,10 @@ export class Environment {
   async read(run: SqlRunner): Promise<void> {
     if (this.isProduction) return;
     const schema = `"${this.schema}"`;
+    // The function remains if only the tables were dropped, which the migration then explains.
     const { hasMark, hasReports } = onlyRow<{ hasMark: boolean | null; hasReports: boolean | null }>(
       await run(
-        `SELECT has_function_privilege(to_regprocedure($1), 'EXECUTE') AS "hasMark",
+        `SELECT has_function_privilege(to_regprocedure($1), 'EXECUTE') AND to_regclass($2) IS NOT NULL AS "hasMark",
                 has_table_privilege(to_regclass($2), 'SELECT') AS "hasReports"`,
         [`${schema}.report_environment(boolean)`, `${schema}.delivery_processes`],
       ),
