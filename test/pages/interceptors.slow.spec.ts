@@ -2,7 +2,7 @@
 import { ClassSerializerInterceptor, type NestInterceptor } from '@nestjs/common';
 import { Reflector } from '@nestjs/core';
 import { DocumentBuilder, SwaggerModule } from '@nestjs/swagger';
-import { deliveryEvent, scheduled } from 'nest-deliveries';
+import { deliveryEvent, DeliveryRecorder, scheduled } from 'nest-deliveries';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { map } from 'rxjs';
@@ -90,6 +90,12 @@ describe.each(platforms)('on %s', (platform) => {
   });
 
   async function idFor({ path }: Operation) {
+    if (path.endsWith('schedule')) {
+      // The examples name this schedule.
+      const reportDue = deliveryEvent<{ at: string }>('report_due');
+      const recorder = stage.app.get(DeliveryRecorder);
+      await recorder.transaction((tx) => recorder.schedule(tx, reportDue, { key: '42', every: '1d' }));
+    }
     if (path.includes('/operations/')) return stage.ids.operation;
     if (!path.includes('/replays')) return stage.ids.failed;
     await record(stage.app, orderPaid({}));

@@ -3,6 +3,7 @@ import { type DeliveryEvent, deliveryEvent, DeliveryOperations, failed } from 'n
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { received } from 'nest-deliveries/webhooks';
+import { Cancels } from '../../../libs/queue/src/workers/send/cancels';
 import { from, receipt, templates } from '../../support/channels/email-kinds';
 import { invoicePaid, post, startInboxApp } from '../../support/webhooks/inbox-app';
 import { asApplication, subscribe } from '../../support/handlers/named-applications';
@@ -104,6 +105,8 @@ export function useFilledLists() {
   };
 
   beforeAll(async () => {
+    // Tests cancel the running jobs, and then restore their rows, so those jobs must go on.
+    jest.spyOn(Cancels.prototype, 'checkAll').mockImplementation(() => {});
     const sink = keep(await startMailSink());
     const { url } = database;
     await (await asApplication('worker', () => startDeliveriesApp(url, [handler('loyalty')], subscribe))).close();

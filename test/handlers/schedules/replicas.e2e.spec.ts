@@ -102,7 +102,9 @@ async function playKills(): Promise<void> {
   expect(
     await query('SELECT * FROM runs a JOIN runs b USING (handler) WHERE b.began > a.began AND b.began < a.ended'),
   ).toEqual([]);
-  expect(await fixture.rows(`status IN ('failed', 'cancelled')`)).toEqual([]);
+  // A tick whose process was killed ends as failed if the next one replaces it.
+  const wasKilled = `lane = 'slow' AND last_error IS NOT DISTINCT FROM 'crashed'`;
+  expect(await fixture.rows(`status IN ('failed', 'cancelled') AND NOT (${wasKilled})`)).toEqual([]);
 }
 
 testWithPgBouncer('replicas with skewed clocks record each tick once through kills', playKills);
