@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { Logger, Module } from '@nestjs/common';
 import { deliveryEvent, DeliveryRecorder } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
+import { DeliveryFinder } from '../../../libs/operations/src';
 import { run } from '../../support/operators/stage-commands';
 import { ServedPage } from '../../support/operators/served-page';
 import { handlerOf } from '../../support/handlers/handlers';
@@ -51,6 +52,17 @@ describe('a bulk action says which handlers and channels it will change', () => 
       { channel: 'webhooks', handler: null, count: 2 },
     ]);
     expect((await sender.operations.preview('retry', { status: 'failed' })).groups).toEqual([]);
+  });
+
+  it('with the sum of its groups as the count, also if deliveries end between its two reads', async () => {
+    const finder = sender.app.get(DeliveryFinder);
+    const group = finder.group.bind(finder);
+    jest.spyOn(finder, 'group').mockImplementationOnce(async (...given) => {
+      await database.query(`DELETE FROM deliveries.deliveries WHERE lane = 'welcome'`);
+      return group(...given);
+    });
+    const preview = await sender.operations.preview('cancel', { status: 'pending' });
+    expect(preview).toMatchObject({ count: 5, groups: [{ count: 3 }, { count: 2 }] });
   });
 
   it('on the command line, in a dry run and before it begins', async () => {

@@ -17,7 +17,7 @@ import {
   requireConditions,
 } from '../../core/conditions';
 import { RevivableChannels } from '../../reading/channels/revivable-channels';
-import { DeliveryFinder } from '../../reading/list/delivery-finder';
+import { DeliveryFinder, maxGroupedDeliveries } from '../../reading/list/delivery-finder';
 import { Selection } from '../../reading/list/selection';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
 import type { Statement } from './change.sql';
@@ -65,7 +65,10 @@ export class Operations {
       return { ...all, ordered: 0, groups: [], ...(await this.unknownNames.findWarning(conditions)) };
     }
     const groups = await this.finder.group(conditions, { kind: wanted, asOf: all.asOf }, all.count);
-    const preview = { ...all, ordered: 0, ...(groups && { groups }) };
+    // Workers go on between the two reads. A count above the sum of the groups would suggest that some are missing.
+    const groupedCount = groups?.reduce((sum, group) => sum + group.count, 0) ?? Infinity;
+    const hasAllGroups = !all.capped && groupedCount < maxGroupedDeliveries;
+    const preview = { ...all, ...(hasAllGroups && { count: groupedCount }), ordered: 0, ...(groups && { groups }) };
     if (kind === 'retry') return { ...preview, ...(await this.finder.countBehind(kind, conditions)) };
     if (kind !== 'cancel') return preview;
     const { count } = await this.finder.count(conditions, { kind: wanted, asOf: 'infinity', ordered: true });

@@ -81,7 +81,7 @@ const initialCountLimit = 200_000;
 /** The statement timeout of a count of deliveries. */
 const countTimeoutMs = 5_000;
 /** How many deliveries are grouped by handler and channel at most. No index has a delivery's handler. */
-const maxGroupedDeliveries = 100_000;
+export const maxGroupedDeliveries = 100_000;
 /** The statement timeout of the details of a preview, such as that grouping. */
 const detailsTimeoutMs = 2_000;
 
