@@ -24,7 +24,8 @@ async function leave(count: number, options: object = {}) {
 async function costOfBacklog(options: object, beside: () => Promise<unknown>) {
   await fixture.database.truncate('deliveries.deliveries');
   let ran = 0;
-  const handler = handlerOf(paidV2, { name: 'crm', ...options }, () => (ran += 1));
+  // With `maxAttempts`, nothing is claimed ahead. A busy machine would return such claims too.
+  const handler = handlerOf(paidV2, { name: 'crm', maxAttempts: 5, ...options }, () => (ran += 1));
   await beside();
   await record(await fixture.start([handler], { run: [] }), ...newOrders(backlogSize));
   const spy = jest.spyOn(Client.prototype, 'query');

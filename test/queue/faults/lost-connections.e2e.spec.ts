@@ -93,6 +93,8 @@ const untilLockIsAwaited = (): Promise<unknown> =>
   );
 
 it('fails to start with an error that can be caught if its connections are closed, and the next start succeeds', async () => {
+  // A start takes the lock only if it has to migrate.
+  await database.query('DROP SCHEMA deliveries CASCADE');
   await lockMigrations();
   start();
   for (const starts of [1, 2, 3]) {
