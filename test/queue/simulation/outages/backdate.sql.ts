@@ -22,6 +22,12 @@ INSERT INTO deliveries.delivery_attempts (delivery_id, number, started_at, ended
 SELECT retry.id, number, ${timeOf('at_ms')}, ${timeOf('at_ms')}, 'retried', retry.last_error
   FROM retry, unnest(retry."failedAtMs") WITH ORDINALITY AS attempt (at_ms, number)`;
 
-/** Lets the receivers that have accepted nothing have failed from the start. */
+/**
+ * Lets the receivers that have accepted nothing have failed from the start. It asks the deliveries, because a process
+ * may report a success seconds later, and that report would then end an outage which the plan doesn't have.
+ */
 export const backdateReceiversSql = `
-UPDATE deliveries.delivery_receivers SET failing_since = $1, failures = 100 WHERE last_success_at IS NULL`;
+UPDATE deliveries.delivery_receivers r
+   SET failing_since = $1, failures = 100
+ WHERE NOT EXISTS (
+         SELECT FROM deliveries.deliveries d WHERE d.channel = r.channel AND d.lane = r.lane AND d.status = 'succeeded')`;
