@@ -3,6 +3,7 @@ import { Client } from 'pg';
 import { startPostgres } from '../../../../scripts/postgres/start-postgres';
 import { folderInMemory } from '../../../../scripts/test-server/folder-in-memory';
 import { putProgramsOnPath } from '../../../../scripts/test-server/test-server';
+import { renamedTimeouts } from './server-timeouts';
 import { epochMs } from './world';
 
 /** The replaced SQL functions report to the driver in notices with these codes. */
@@ -58,6 +59,7 @@ export class Server {
       bgwriter_lru_maxpages: '0',
       checkpoint_timeout: '1d',
       deadlock_timeout: '1h',
+      ...renamedTimeouts,
       'sim.now': epoch,
       'sim.began': epoch,
     };

@@ -3,6 +3,7 @@ import { EventEmitter } from 'node:events';
 import { Backend, type Request } from './backend';
 import type { Network } from './network';
 import { fromClient, headerBytes, textAt, typeOf } from './protocol';
+import { renameTimeouts } from './server-timeouts';
 import { outside, world } from './world';
 
 const connectMs = 2;
@@ -46,7 +47,8 @@ export class VirtualSocket extends EventEmitter {
       queueMicrotask(() => onWritten?.());
       return true;
     }
-    this.written.push(message);
+    const hasSql = type === fromClient.parse || type === fromClient.query;
+    this.written.push(hasSql ? renameTimeouts(message) : message);
     if (type === fromClient.parse) {
       this.statementName = textAt(message, headerBytes) || textAt(message, headerBytes + 1);
     } else if (type === fromClient.bind) {
