@@ -3,7 +3,7 @@ import { range } from '../../support/database/holds';
 import { stream, useExactRuns } from './exact-run';
 import type { LanePlan, Plan } from './plan';
 import { countStatements, type Report } from './report';
-import { longOnly } from '../../support/long-run';
+import { longOnly, longTest } from '../../support/long-run';
 
 const play = useExactRuns();
 
@@ -26,7 +26,7 @@ describe('a backlog', () => {
   });
 
   // The runs of one claim still have their slots when the next claim starts, so each claim fills half of the 18 slots.
-  it('takes at most 12 claims for 100 deliveries if the handler waits for a moment', async () => {
+  longTest('takes at most 12 claims for 100 deliveries if the handler waits for a moment', async () => {
     const counts = await claimsOf(settings, { takesMs: 1, bursts });
     expect(counts.claims).toBeLessThanOrEqual(120);
   });

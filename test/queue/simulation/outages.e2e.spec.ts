@@ -50,7 +50,7 @@ it('perSecond holds during a catch-up', async () => {
   expect(catchUpMs(report)).toBeLessThan(minute);
 });
 
-it.each([5, 8_000])(
+it.each([8_000, ...longOnly(5)])(
   'a receiver that goes down again gets at most ten retries (it refuses in %d ms)',
   async (refusalMs) => {
     const options = { retry: { first: '10m', max: '10m' } } as const;
@@ -69,11 +69,9 @@ it.each([5, 8_000])(
 );
 
 // A rolling deployment is played with real processes, in `../workers/catch-up`.
-const inCi = (['one tenant', 'one mail domain', 'flapping', 'a rate limit', 'a crash'] as const).map(
-  (name) => [name, recoveries[name]] as const,
-);
+const names = ['one tenant', ...longOnly('one mail domain'), 'flapping', 'a rate limit', 'a crash'] as const;
 
-it.each([...inCi, ['a maintenance page', maintenance] as const])(
+it.each([...names.map((name) => [name, recoveries[name]] as const), ['a maintenance page', maintenance] as const])(
   'the backlog follows after %s',
   async (_, recovery) => {
     const report = await play(recovery.plan);
@@ -112,10 +110,12 @@ it('no retry comes sooner than its Retry-After', async () => {
   expect(Math.min(...gapsMs)).toBeGreaterThanOrEqual(8_000);
 });
 
-it.each([
-  ['bad payloads beside successes', badPayloads(12)],
-  ['a tenant that stays broken', brokenTenant],
-])('with %s, no delivery has a second early attempt', async (_, plan) => {
+it.each(
+  firstInCi([
+    ['bad payloads beside successes', badPayloads(12)],
+    ['a tenant that stays broken', brokenTenant],
+  ] as const),
+)('with %s, no delivery has a second early attempt', async (_, plan) => {
   expect(Math.max(...earlyAttempts(await play(plan), plan))).toBe(1);
 });
 
