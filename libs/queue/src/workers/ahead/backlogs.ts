@@ -7,7 +7,7 @@ import { queueName } from './waiting-room';
  * With this many backlogs, a worker doesn't claim ahead. Each scan would visit all of them, and each ends too few
  * attempts to gain from it.
  */
-const maxBacklogs = 50;
+export const maxBacklogs = 50;
 /** How long a backlog is remembered that no scan has seen again, because another process may have cleared it. */
 const backlogTtlMs = 2_000;
 
@@ -23,10 +23,15 @@ export interface Backlog extends Pick<Visit, 'group' | 'member' | 'isFull'> {
 /** The backlogs that the recent scans of a channel have left in the table. */
 export class Backlogs {
   private readonly byQueue = new BoundedMap<string, Backlog>(maxBacklogs);
+  /** When a scan last left {@link maxBacklogs} of them, by `performance.now()`. */
+  private wereTooManyAt = -Infinity;
 
-  /** Whether there are too many backlogs to claim ahead. */
+  /**
+   * Whether there are too many backlogs to claim ahead. That lasts for a while, because the end of a known backlog says
+   * nothing about those that didn't fit into the map.
+   */
   get areTooMany(): boolean {
-    return this.byQueue.size === maxBacklogs;
+    return performance.now() - this.wereTooManyAt <= backlogTtlMs;
   }
 
   /** Returns the backlogs that a scan has seen recently. */
@@ -46,6 +51,7 @@ export class Backlogs {
       if (hasMore) this.byQueue.set(queue, { path, queue, group, member, isFull: hidesOthers, seenAt });
       else this.byQueue.delete(queue);
     }
+    if (this.byQueue.size === maxBacklogs) this.wereTooManyAt = seenAt;
   }
 
   /** Forgets the backlogs of a path, when a scan has seen all of it. */

@@ -8,7 +8,7 @@ import { type Limits, noLimits, withClosedMembers } from '../claim/limits';
 import { ScanCursor, type Visit } from '../claim/scan-cursor';
 import { hasCapacity, memberKeyForClaim } from '../fairness/fair-share-allocator';
 import type { SoloGate } from '../limits/solo-gate';
-import { type Backlog, Backlogs } from './backlogs';
+import { type Backlog, Backlogs, maxBacklogs } from './backlogs';
 import { handlersThatMayWait, mayWait } from './eligibility';
 import { Pace } from './pace';
 import { queueName, queueOf, scanPathOf, WaitingRoom } from './waiting-room';
@@ -24,6 +24,8 @@ export interface AheadScan {
   /** The handlers from which it takes. It takes nothing if a pause of one of them is near. */
   readonly aheadLanes: readonly string[];
   readonly reads: Tuning['reads'];
+  /** How many members it visits at most. A scan of ordering keys also counts those, so it keeps the default. */
+  readonly maxLookups: number | undefined;
 }
 
 /** The services that a {@link LookAhead} needs. */
@@ -150,7 +152,9 @@ export class LookAhead {
     }
     const limits = { ...noLimits, members, defaultMemberCapacity: 0, sameNameMemberCapacity: 0 };
     const reads = this.channel.instance[tuning]?.reads;
-    return { slots: limits.free, limits, cursor: this.cursors[path], aheadLanes: [...handlers], reads };
+    // Among thousands of tenants, this many visits are enough to find that there are too many backlogs.
+    const maxLookups = path === 'lane' ? 2 * maxBacklogs : undefined;
+    return { slots: limits.free, limits, cursor: this.cursors[path], aheadLanes: [...handlers], reads, maxLookups };
   }
 
   /**

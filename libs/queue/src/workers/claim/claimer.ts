@@ -83,6 +83,8 @@ export interface ScanRequest {
   readonly aheadLanes?: readonly string[];
   /** What a scan that claims ahead reads with each delivery. */
   readonly reads?: Tuning['reads'];
+  /** How many keys or lanes the scan looks up at most. Default: {@link defaultMaxLookups}. */
+  readonly maxLookups?: number | undefined;
 }
 
 /** What a scan of ordering keys may claim, and where it starts. */
@@ -123,7 +125,7 @@ type PollRow = Record<ClaimPath | 'copied' | 'paused', boolean> & { readonly eve
 type RecordedRow = (ClaimRow | { id: null }) & { found: number; has_left: boolean | null };
 
 /** How many keys or lanes one scan looks up at most. The next scan continues where it stopped. */
-const maxLookups = 1_000;
+const defaultMaxLookups = 1_000;
 /** How many deliveries one statement parks, wakes, puts to sleep or makes ready at most. Each takes 25 µs. */
 const moveBatchSize = 1_000;
 /** How many deliveries of a lane are unparked at a time after a hold, so that the next hold moves no more. */
@@ -371,11 +373,11 @@ export class Claimer {
    */
   private async scan<Extra extends string>(
     statement: Statement<ClaimParameter | ScanParameter | keyof ScanFloors | Extra>,
-    { cursor, limits = noLimits, floors, aheadLanes, reads }: ScanRequest,
+    { cursor, limits = noLimits, floors, aheadLanes, reads, maxLookups = defaultMaxLookups }: ScanRequest,
     statementValues: (start: ScanStart) => ParameterValues<CallerParameter | Extra>,
   ): Promise<ScanResult> {
     const start = cursor.start();
-    const commonValues = scanValues(start, limits);
+    const commonValues = scanValues(start, limits, maxLookups);
     const values = statementValues(start);
     const ranges = floors?.ranges(scanLayout(this.statementVariant(values.channel)), start.keys);
     const chosenStatement = aheadLanes ? aheadStatement(statement, reads) : statement;
@@ -559,7 +561,7 @@ const pickFromPositions = (positions: ReadonlyMap<string, Position>, field: keyo
   Object.fromEntries(Array.from(positions, ([name, position]) => [name, position[field]]));
 
 /** Converts the start and the limits of a scan to the values of the parameters that `scan.sql.ts` lists. */
-function scanValues(start: ScanStart, limits: Limits): Record<ScanParameter, unknown> {
+function scanValues(start: ScanStart, limits: Limits, maxLookups: number): Record<ScanParameter, unknown> {
   return {
     firstGroup: start.group?.next ?? '',
     firstMembers: JSON.stringify(pickFromPositions(start.members, 'next')),
