@@ -161,7 +161,12 @@ export class Ticker {
 
   /** Whether this process may have ticks to record for one of the channels. */
   serves(channels: readonly string[]): boolean {
-    return this.runnableSchedules(channels).length > 0 || this.events.mayHaveSchedules(channels, this.inTests);
+    return this.runsScheduledHandlers(channels) || this.events.mayHaveSchedules(channels, this.inTests);
+  }
+
+  /** Whether this process records the ticks of a scheduled handler in one of the channels. */
+  runsScheduledHandlers(channels: readonly string[]): boolean {
+    return this.runnableSchedules(channels).length > 0;
   }
 
   /** Returns the schedules in these channels whose handlers this process may run. */

@@ -121,7 +121,9 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     this.queue.start.afterwards(async () => {
       this.started = true;
       await this.startChannels();
-      await (this.areWorkersOff ? this.recordTicks() : inOwnContext(() => this.ticker.declare()));
+      if (!this.areWorkersOff) return inOwnContext(() => this.ticker.declare());
+      // In a test, only scheduled handlers need a first pass. Without them, a role that only reads can start.
+      if (this.ticker.runsScheduledHandlers(this.channels.all().map(({ name }) => name))) await this.recordTicks();
     });
   }
 
