@@ -3,7 +3,7 @@ import { SentForms } from '../../libs/admin/src/dashboard/sent-forms';
 import { record } from '../support/fixture';
 import { checkForms } from '../support/forms/check-forms';
 import { handlerOf } from '../support/handlers/handlers';
-import { isLongRun } from '../support/long-run';
+import { longTest } from '../support/long-run';
 import { keepTables } from './support/kept-tables';
 import { useSeveralReceivers } from './support/several-receivers';
 
@@ -38,36 +38,39 @@ afterEach(() => jest.restoreAllMocks());
 const namesOf = async (sql: string): Promise<Record<string, unknown>> =>
   Object.fromEntries((await database.query<{ name: string; value: unknown }>(sql)).map((row) => [row.name, row.value]));
 
-it('lets every form be sent twice, and from a stale page', async () => {
-  const { forms, faults } = await checkForms({
-    async start() {
-      await restore();
-      // Results leave the pages after two minutes, and failures become an outage after one.
-      await database.query(`
+longTest(
+  'lets every form be sent twice, and from a stale page',
+  async () => {
+    const { forms, faults } = await checkForms({
+      async start() {
+        await restore();
+        // Results leave the pages after two minutes, and failures become an outage after one.
+        await database.query(`
         UPDATE deliveries.delivery_operations SET ended_at = now();
         UPDATE deliveries.delivery_receivers SET failing_since = now() WHERE failing_since IS NOT NULL`);
-      return { urls: [`${site.app.url}now`], cookie: 'operator=grace' };
-    },
-    settle: site.settle,
-    state: async () => ({
-      deliveries: await namesOf(`
+        return { urls: [`${site.app.url}now`], cookie: 'operator=grace' };
+      },
+      settle: site.settle,
+      state: async () => ({
+        deliveries: await namesOf(`
         SELECT lane || row_number() OVER (PARTITION BY lane ORDER BY id) AS name, status || attempts AS value
           FROM deliveries.deliveries`),
-      pauses: await namesOf('SELECT channel || lane AS name, until IS NULL AS value FROM deliveries.delivery_pauses'),
-      cancels: await namesOf(`
+        pauses: await namesOf('SELECT channel || lane AS name, until IS NULL AS value FROM deliveries.delivery_pauses'),
+        cancels: await namesOf(`
         SELECT status AS name, count(*) AS value FROM deliveries.delivery_operations WHERE kind = 'cancel' GROUP BY 1`),
-      replays: await namesOf('SELECT handler AS name, count(*) AS value FROM deliveries.delivery_replays GROUP BY 1'),
-    }),
-    fill: ({ type }) => (type === 'checkbox' ? true : undefined),
-    includes: ({ search }) => !/[?&](window|from)=.*\w/.test(search),
-    isTried: ({ label }) => isLongRun || !/an hour|^For |^Over |^Replay as/.test(label),
-    isRival: () => isLongRun,
-    pagesPerKind: isLongRun ? 4 : 3,
-  });
-  expect(faults).toEqual([]);
-  const actions = new Set(forms.map((name) => /([\w-]+)\)$/.exec(name)![1]));
-  expect(actions.size).toBeGreaterThanOrEqual(12);
-}, 600_000);
+        replays: await namesOf('SELECT handler AS name, count(*) AS value FROM deliveries.delivery_replays GROUP BY 1'),
+      }),
+      fill: ({ type }) => (type === 'checkbox' ? true : undefined),
+      includes: ({ search }) => !/[?&](window|from)=.*\w/.test(search),
+      isRival: () => true,
+      pagesPerKind: 4,
+    });
+    expect(faults).toEqual([]);
+    const actions = new Set(forms.map((name) => /([\w-]+)\)$/.exec(name)![1]));
+    expect(actions.size).toBeGreaterThanOrEqual(12);
+  },
+  600_000,
+);
 
 describe('a form of an old tab', () => {
   // As after ten seconds, or in another process.
