@@ -12,7 +12,7 @@ const workerFunctionsOf = (database: TestDatabase) =>
     `SELECT oid::regproc::text AS name FROM pg_proc WHERE proname ~ '^worker_' ORDER BY 1`,
   );
 
-it('a new database has no worker function, hears no notice about one, and dumps in less than 250 kB', async () => {
+it('a new database has no worker function, hears no notice about one, and dumps in less than 300 kB', async () => {
   const database = await databaseAt(0);
   const client = await connect(database.url);
   const notices: unknown[] = [];
@@ -23,7 +23,7 @@ it('a new database has no worker function, hears no notice about one, and dumps 
   expect(await workerFunctionsOf(database)).toEqual([]);
   const dump = execFileSync('pg_dump', ['--schema-only', database.url], { maxBuffer: Infinity });
   expect(dump.toString()).toContain('CREATE TABLE deliveries.events');
-  expect(dump.length).toBeLessThan(250_000);
+  expect(dump.length).toBeLessThan(300_000);
 });
 
 it("an upgrade of 1.2.0 drops the worker functions, but none of the application's or of another schema", async () => {

@@ -5,8 +5,8 @@ import { gate, until } from '../../../support/until';
 import { Replica } from './replica';
 import { configurationOf, Service } from './service';
 
-/** Deliveries that one replica sends concurrently: two workers with ten slots each. */
-export const slots = 20;
+/** Announcements that one replica sends concurrently. The last of its 20 connections is kept for the other channels. */
+export const slots = 19;
 
 interface Progress {
   readonly id: string;
