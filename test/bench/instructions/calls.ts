@@ -6,6 +6,7 @@ import { ScheduleModule } from '@nestjs/schedule';
 import { DeliveriesModule, DeliveryChannel, DeliveryRecorder, succeeded } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { startPostgres } from '../../../scripts/postgres/start-postgres';
+import { until } from '../../support/until';
 import { payload } from '../queue/contender';
 import { type eventTypes, messageOf, webhooksModule } from '../queue/webhooks/application';
 import { connect, instructionsIn, profileOf, runInFolder, underCallgrind } from './callgrind';
@@ -98,6 +99,11 @@ async function count(url: string, folder: string, keepIn: string | undefined): P
       recorder.record(unprepared, { ...event, subject: `order-${next}` }),
     'record with a subject, pg': () => recorder.record(client, { ...event, subject: `order-${next}` }),
   };
+  // Until a report lists the event's type, each call also inserts a note. That takes about 130 thousand instructions.
+  await recorder.emit(event);
+  const reportSql = 'SELECT FROM deliveries.delivery_processes WHERE recorded::text LIKE $1';
+  await until('the type is reported', async () => (await client.query(reportSql, [`%${event.type}%`])).rowCount);
+
   const alone = await thousandsOf('alone', () => undefined);
   let plain: number | undefined;
   process.stdout.write('thousands  INSERTs\n');
