@@ -161,7 +161,7 @@ describe('replies of the relay', () => {
   it.each([1, 3])('uses a new connection after 421 on each of %i reused ones, and sends one copy', async (count) => {
     const used = new Set<string>();
     const onMailFrom: SMTPServerOptions['onMailFrom'] = (_from, { id }, done) => {
-      done(used.has(id) ? reply('421 4.7.0 Too many messages in this session') : null);
+      done(used.has(id) ? reply('421 4.7.0 Too many messages on this connection') : null);
       used.add(id);
     };
     const relay = await real({}, { onMailFrom });

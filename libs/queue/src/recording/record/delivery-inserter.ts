@@ -191,7 +191,8 @@ export class DeliveryInserter {
   /**
    * Sends the statement of an insert.
    *
-   * @param call a promise if its rows are so many that they are serialized in slices. Any other call is sent at once
+   * @param call a promise if it is large, because its rows are then serialized in slices. Any other call is sent at
+   *   once
    */
   private sendInsert(
     tx: CallerTransaction,
