@@ -40,9 +40,9 @@ export interface Postgres {
 }
 
 const notDurable = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'off' };
-/** The settings of malloc for `keepsMemory`, in bytes. */
+/** The settings of malloc for `keepsMemory`, with sizes in bytes. Huge pages save a new connection many page faults. */
 const keepMemoryTunables =
-  'glibc.malloc.top_pad=8000000:glibc.malloc.mmap_threshold=16000000:glibc.malloc.trim_threshold=64000000';
+  'glibc.malloc.hugetlb=1:glibc.malloc.top_pad=8000000:glibc.malloc.mmap_threshold=16000000:glibc.malloc.trim_threshold=64000000';
 
 /** Starts the installed PostgreSQL. It stops when this process ends, even by SIGKILL. */
 export async function startPostgres(options: PostgresOptions = {}): Promise<Postgres> {
