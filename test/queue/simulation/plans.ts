@@ -111,8 +111,8 @@ export const plans = {
     leavesBacklog: true,
     lanes: [
       { name: 'poison', takesMs: 5, bursts: [{ atMs: 0, count: 1, kills: 3 }] },
-      { name: 'export', ...longJobs, bursts: [{ atMs: 38_000, count: 1 }] },
-      { name: 'emails', takesMs: 5, bursts: everySecond(45, 42_000) },
+      { name: 'export', ...longJobs, bursts: [{ atMs: 44_000, count: 1 }] },
+      { name: 'emails', takesMs: 5, bursts: everySecond(42, 45_000) },
     ],
   },
 
@@ -120,7 +120,7 @@ export const plans = {
   suspectBeforeOwnJobs: {
     workers: 1,
     webServers: 1,
-    durationMs: 56_000,
+    durationMs: 65_000,
     leavesBacklog: true,
     lanes: [
       {
@@ -130,10 +130,10 @@ export const plans = {
         takesMs: 300,
         bursts: [
           { atMs: 0, count: 1, tenant: 0, kills: 3 },
-          { atMs: 49_000, count: 12, tenant: 1 },
+          { atMs: 58_000, count: 12, tenant: 1 },
         ],
       },
-      { name: 'export', ...longJobs, bursts: [{ atMs: 38_000, count: 1 }] },
+      { name: 'export', ...longJobs, bursts: [{ atMs: 44_000, count: 1 }] },
     ],
   },
 
@@ -144,11 +144,11 @@ export const plans = {
   suspectBesideSteadyJobs: {
     workers: 1,
     webServers: 1,
-    durationMs: 70_000,
+    durationMs: 78_000,
     leavesBacklog: true,
     lanes: [
       { name: 'poison', takesMs: 5, bursts: [{ atMs: 0, count: 1, kills: 3 }] },
-      { name: 'reports', ...longJobs, takesMs: 2_200, bursts: everySecond(28, 40_000) },
+      { name: 'reports', ...longJobs, takesMs: 2_200, bursts: everySecond(32, 44_000) },
     ],
   },
 
@@ -159,7 +159,7 @@ export const plans = {
   suspectAfterLostSuccess: {
     workers: 1,
     webServers: 1,
-    durationMs: 53_000,
+    durationMs: 60_000,
     leavesBacklog: true,
     lanes: [
       {
@@ -170,9 +170,10 @@ export const plans = {
           { atMs: 0, count: 1, takesMs: 4_000 },
         ],
       },
-      { name: 'export', ...longJobs, bursts: [{ atMs: 35_000, count: 1 }] },
+      { name: 'export', ...longJobs, bursts: [{ atMs: 43_000, count: 1 }] },
     ],
-    steps: [3_018, 17_000, 32_500].map((atMs) => ({ atMs, action: 'crash' as const })),
+    // The second lease ends between 30 and 39 s, so one of the last four crashes interrupts the third attempt.
+    steps: [3_018, 17_000, 32_500, 35_000, 37_500, 40_000].map((atMs) => ({ atMs, action: 'crash' as const })),
   },
 
   /** Imports have four of five transactions, and one run of a quick handler takes over a second. */

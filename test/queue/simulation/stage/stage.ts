@@ -44,6 +44,7 @@ export class Stage {
   readonly logs: string[] = [];
   /** When the traffic began. */
   beganAt = 0;
+  private hasLostProcess = false;
   private readonly processes: RunningProcess[] = [];
   /** By process and account: the end of the line for its mutex. */
   private readonly mutexes = new Map<string, Promise<unknown>>();
@@ -97,7 +98,7 @@ export class Stage {
     }
     world.note(`${process.name} crashes`);
     this.network.kill(process);
-    this.ledger.lost(process, defaults.leaseMs + pollSlackMs);
+    this.noteLoss(process);
     await this.replace(process);
   }
 
@@ -112,7 +113,7 @@ export class Stage {
     this.network.kill(process);
     // The shutdown has given up on the jobs that outlasted its grace period.
     if (this.ledger.countActive((job) => job.process === process) > 0) {
-      this.ledger.lost(process, defaults.leaseMs + pollSlackMs);
+      this.noteLoss(process);
     }
   }
 
@@ -168,6 +169,12 @@ export class Stage {
       lane.closedUntil = Math.max(lane.closedUntil, world.now + (holdsLane ? forMs : batchRestMs) + delaySlackMs);
     }
     return { kind, forMs, ...(!endsAll && { onlyJob: culprit.id }) };
+  }
+
+  /** Tells the ledger how long the claims of a dead process may last. A lease after a first crash can be longer. */
+  private noteLoss(process: RunningProcess): void {
+    this.ledger.lost(process, (this.hasLostProcess ? 1.5 : 1) * defaults.leaseMs + pollSlackMs);
+    this.hasLostProcess = true;
   }
 
   private nextMishapOf(job: Job): Script['mishaps'][number] | undefined {

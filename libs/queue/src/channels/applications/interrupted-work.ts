@@ -1,5 +1,6 @@
 import type { Channel } from '../registry/channel-registry';
 import { codeOf } from '../../database/connections/connection-errors';
+import { leaseLength } from '../../core/delivery/claim-token';
 import { handlerNameSql, isHandlerChannelSql } from '../../core/delivery/handler-rows';
 import { inEachIndex } from '../../core/delivery/states.sql';
 import { shutdownHooksAdvice } from '../../core/process/shutdown-hooks';
@@ -47,15 +48,15 @@ interface LeasedDeliveries {
 /** Counts the deliveries whose lease began before this process did, by channel and handler. */
 const earlierLeasesSql = new NamedSql(['processId', 'channels', 'leasesMs'], (schema) => {
   const fronts = inEachIndex(
-    ({ where, order }) => `SELECT d.destination, d.claim_token, d.lease_expires_at FROM ${schema}.deliveries d
-      WHERE d.channel = c.channel AND ${where} ORDER BY ${order} LIMIT ${maxRowsPerIndex}`,
+    ({ where, order }) => `SELECT d.id, d.destination, d.claim_token, d.lease_expires_at, d.crashes
+      FROM ${schema}.deliveries d WHERE d.channel = c.channel AND ${where} ORDER BY ${order} LIMIT ${maxRowsPerIndex}`,
   );
   return `
 SELECT c.channel, CASE WHEN ${isHandlerChannelSql('c.channel')} THEN ${handlerNameSql('d.destination')} END AS handler,
        count(*)::integer, greatest(max(d.lease_expires_at), now()) AS until
   FROM unnest($channels::text[], $leasesMs::float8[]) AS c (channel, lease) CROSS JOIN LATERAL (${fronts}) d
  WHERE d.claim_token IS NOT NULL
-   AND d.lease_expires_at - c.lease * interval '1 ms'
+   AND d.lease_expires_at - ${leaseLength('c.lease', 'd.crashes = 1')}
         < (SELECT p.started_at FROM ${schema}.delivery_processes p WHERE p.id = $processId)
  GROUP BY 1, 2 ORDER BY 1, 2`;
 });

@@ -12,6 +12,17 @@ export function newClaimToken(): string {
   return `${time.slice(0, 8)}-${time.slice(8, 12)}-7${randomUUID().slice(15)}`;
 }
 
+/**
+ * Returns SQL for the length of a lease on the delivery `d`. After one crash, it is up to half as long again, by an
+ * amount that the id decides. The deliveries of a crashed process fall due together, so they meet a payload that has
+ * killed it once more. After that they fall due one by one, and few get the third crash that makes them run alone.
+ *
+ * @param leaseMs SQL for the channel's `lease`
+ * @param hasOneCrash an SQL condition that also counts the crash which the claim records
+ */
+export const leaseLength = (leaseMs: string, hasOneCrash: string): string =>
+  `${leaseMs} * CASE WHEN ${hasOneCrash} THEN 1 + (uuid_hash(d.id) & 1023)::float8 / 2048 ELSE 1 END * interval '1 ms'`;
+
 /** SQL for the timestamp at the start of the claim token of the delivery `d`. */
 const timeOfToken = `to_timestamp(('x' || left(replace(d.claim_token::text, '-', ''), 12))::bit(48)::bigint / 1000.0)`;
 

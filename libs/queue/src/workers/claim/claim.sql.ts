@@ -1,5 +1,5 @@
 import { byId } from '../../core/delivery/row';
-import { interruptedAttemptStart } from '../../core/delivery/claim-token';
+import { interruptedAttemptStart, leaseLength } from '../../core/delivery/claim-token';
 
 /*
  * The SQL that all claims share.
@@ -18,9 +18,12 @@ import { interruptedAttemptStart } from '../../core/delivery/claim-token';
  *   over 500,000 future rows would take 620 ms instead of 0.5 ms.
  */
 
+/** An SQL condition: the delivery `d` has one crash when it is claimed, which counts a lease that has expired. */
+const getsOneCrash = 'd.crashes = (d.claim_token IS NULL)::integer';
+
 /** The columns that a claim selects from each delivery `d` that it locks, including the end of the new lease. */
 export const dueColumns = `d.id, d.due_at, d.claim_token, d.attempts, d.lease_expires_at,
-         clock_timestamp() + $lease::float8 * interval '1 ms' AS lease_end`;
+         clock_timestamp() + ${leaseLength('$lease::float8', getsOneCrash)} AS lease_end`;
 
 /**
  * Returns the UPDATE that leases the rows of `due` to this process, with a new token and one more attempt.
