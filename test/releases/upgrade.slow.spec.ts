@@ -1,9 +1,10 @@
 import { currentVersion, deliveriesMigrations } from 'nest-deliveries/migrations';
 import { DataSource } from 'typeorm';
+import { rarePolls } from '../support/deliveries-app';
 import { runCommand } from '../support/operators/commands';
 import type { TestDatabase } from '../support/test-database';
 import { booked, messageOf, reminderSet } from './support/bookings';
-import { withBookings } from '../support/releases/checkout';
+import { lastRelease, withBookings } from '../support/releases/checkout';
 import { restore } from './support/fixture';
 import { type Installation, installationOf } from './support/installation';
 import { startShop } from './support/shop';
@@ -12,17 +13,21 @@ import { firstInCi, isLongRun } from '../support/long-run';
 
 /** CI tries the other ways only for the longest upgrade, which runs every migration. */
 const inEveryWay = '0.1.0';
+/** CI reads the rows of every release, but sends only those of the first, and of the last, which has every kind. */
+const drainedInCi: string[] = [inEveryWay, lastRelease];
 
 describe.each(startingPoints)('a database of $name', ({ name, release, prepare }) => {
-  let template: TestDatabase;
+  const isInEveryWay = isLongRun || name === inEveryWay;
+  const isDrained = isLongRun || drainedInCi.includes(name);
+  let template: TestDatabase | undefined;
   let old: Installation;
-  beforeAll(async () => void (template = await restore(release)));
+  beforeAll(async () => void (template = isInEveryWay ? await restore(release) : undefined));
   beforeEach(async () => {
     old = await installationOf(release, template);
     await prepare?.(old.database);
   });
   afterEach(() => old.close());
-  afterAll(() => template.drop());
+  afterAll(() => template?.drop());
 
   const drained = new Set<string>();
 
@@ -31,24 +36,24 @@ describe.each(startingPoints)('a database of $name', ({ name, release, prepare }
     const contents = await old.contents();
     if (drained.has(contents)) return;
     await old.expectEachOpens();
-    await old.start();
+    await old.start(rarePolls);
     await old.expectDrained();
     drained.add(contents);
   }
 
   const migrate = (...args: string[]) => runCommand(['migrate', ...args], old.database.url);
 
-  it('is upgraded whole at startup, and every waiting message is sent', async () => {
+  it(`is upgraded whole at startup, and every ${isDrained ? 'waiting message is sent' : 'delivery opens'}`, async () => {
     // Without channels, so that nothing changes before the rows are compared.
     await (await startShop(old.database.url, { migrate: true })).module.close();
     await old.expectWhole();
-    await expectDrainedOnce();
+    await (isDrained ? expectDrainedOnce() : old.expectEachOpens());
   });
 
-  if (!isLongRun && name !== inEveryWay) return;
+  if (!isInEveryWay) return;
 
   it('is upgraded by three applications that start and send at once', async () => {
-    await Promise.all([1, 2, 3].map(() => old.start({ migrate: true })));
+    await Promise.all([1, 2, 3].map(() => old.start({ migrate: true, ...rarePolls })));
     await old.expectDrained();
   });
 
@@ -103,7 +108,7 @@ it.each(firstInCi(withBookings.toReversed()))(
       await module.close();
       for (const list of [due, bookings!.inOrder]) list.push(messageOf('calendar', fourth));
       later[later.findIndex(({ id }) => id === 'reminder/ada/kept')] = messageOf('reminder', moved);
-      await old.start();
+      await old.start(rarePolls);
       await old.expectDrained();
     } finally {
       await old.close();

@@ -1,6 +1,7 @@
 import { type DeliveriesOptions, succeeded } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { generateKeyPairSync } from 'node:crypto';
+import { rarePolls } from '../../support/deliveries-app';
 import { startMailSink } from '../../support/mail-sink';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
@@ -158,7 +159,7 @@ export async function installationOf(release: Release, template?: TestDatabase) 
 
     /** Operators can read each stored delivery, and a customer can read the message of each webhook. */
     async expectEachOpens(): Promise<void> {
-      const { operations, module } = await start({ workers: 0 });
+      const { operations, module } = await start({ workers: 0, ...rarePolls });
       for (const { id } of fixture.rows.deliveries!) expect(await operations.show(id)).toMatchObject({ id });
       const webhooks = await database.query<{ tenant: string; message: string }>(
         `SELECT tenant, 'msg_' || replace(payload->>'message', '-', '') AS message
@@ -202,7 +203,7 @@ export async function installationOf(release: Release, template?: TestDatabase) 
       await stopAfter(fixture.due);
       // Not a whole number of minutes, since times are part of some primary keys.
       await moveTimes(database, -30 * 60_000 - 1);
-      const shop = await start();
+      const shop = await start(rarePolls);
       const { operations } = shop;
       const { stored = [], sequences = [] } = fixture.backOffice ?? {};
       for (const note of stored) expect(await store(shop, note)).toEqual(['duplicate', 'duplicate', 'duplicate']);
