@@ -4,7 +4,9 @@ import { DataSource } from 'typeorm';
 import { useApp } from '../support/fixture';
 import { runCommand } from '../support/operators/commands';
 import { useRelease } from '../support/releases/release-process';
+import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
+import { copyOfRestored } from './support/fixture';
 import { useNeighbours } from './support/neighbours';
 import { describeSchema } from './support/schema';
 
@@ -14,21 +16,19 @@ const { connect, databaseAt } = useNeighbours();
 const startInOld = useRelease('1.9.0');
 
 const migrate = (...flags: string[]) => runCommand(['migrate', ...flags], database.url);
-const version = async (): Promise<number> =>
-  (await database.query<{ max: number }>('SELECT max(version) FROM deliveries.schema_migrations'))[0]!.max;
+const version = async (of = database): Promise<number> =>
+  (await of.query<{ max: number }>('SELECT max(version) FROM deliveries.schema_migrations'))[0]!.max;
+
+function awaitReport(on: TestDatabase): Promise<unknown> {
+  const live = 'SELECT FROM deliveries.delivery_processes WHERE stopped_at IS NULL';
+  return until('it has reported', async () => (await on.query(live)).length > 0);
+}
 
 async function startOld() {
   const old = await startInOld('orders.hosted.ts', [database.url, 'crm']);
   fixture.onCleanup(old.stop);
-  const live = 'SELECT FROM deliveries.delivery_processes WHERE stopped_at IS NULL';
-  await until('it has reported', async () => (await database.query(live)).length > 0);
+  await awaitReport(database);
   return old;
-}
-
-/** Leaves the report of a process of 1.9.0 as a kill does. */
-async function startAndKillOld(): Promise<void> {
-  await (await startOld()).stop();
-  await database.query(`UPDATE deliveries.delivery_processes SET stopped_at = NULL, live_until = now() + '3 min'`);
 }
 
 async function migrateWithTypeOrm(): Promise<void> {
@@ -63,28 +63,42 @@ it('no way to migrate changes anything beside a process of 1.9.0, and each says 
   expect(await version()).toBe(currentVersion);
 });
 
-it.each([
-  ['with the flag', () => migrate('--ignore-old-processes')],
-  [
-    'with the setting',
-    () => database.query(`SET deliveries.ignore_old_processes = on; ${migrationScript('deliveries')}`),
-  ],
-  [
-    'when it has expired',
-    () => database.query('UPDATE deliveries.delivery_processes SET live_until = now()').then(() => migrate()),
-  ],
-  [
-    'if its release only sorts lower as text',
-    () =>
-      database.query(`UPDATE deliveries.delivery_processes SET library_version = '10.0.0-rc.1'`).then(() => migrate()),
-  ],
-])('a killed process does not stop a migration %s', async (_, migrateAnyway) => {
-  await startAndKillOld();
-  expect(await migrate()).toMatchObject({ code: 1 });
+describe('a killed process', () => {
+  let template: TestDatabase;
+  let killed: TestDatabase;
+  const migrateKilled = (...flags: string[]) => runCommand(['migrate', ...flags], killed.url);
+  const migrateAfter = (change: string) =>
+    killed.query(`UPDATE deliveries.delivery_processes SET ${change}`).then(() => migrateKilled());
 
-  await migrateAnyway();
+  beforeAll(async () => {
+    template = await createTestDatabase({ empty: true });
+    const old = await startInOld('orders.hosted.ts', [template.url, 'crm']);
+    await awaitReport(template);
+    await old.stop();
+  });
+  beforeEach(async () => {
+    killed = await copyOfRestored(template);
+    // A kill leaves such a report.
+    await killed.query(`UPDATE deliveries.delivery_processes SET stopped_at = NULL, live_until = now() + '3 min'`);
+  });
+  afterEach(() => killed.drop());
+  afterAll(() => template.drop());
 
-  expect(await version()).toBe(currentVersion);
+  it.each([
+    ['with the flag', () => migrateKilled('--ignore-old-processes')],
+    [
+      'with the setting',
+      () => killed.query(`SET deliveries.ignore_old_processes = on; ${migrationScript('deliveries')}`),
+    ],
+    ['when it has expired', () => migrateAfter('live_until = now()')],
+    ['if its release only sorts lower as text', () => migrateAfter(`library_version = '10.0.0-rc.1'`)],
+  ])('does not stop a migration %s', async (_, migrateAnyway) => {
+    expect(await migrateKilled()).toMatchObject({ code: 1 });
+
+    await migrateAnyway();
+
+    expect(await version(killed)).toBe(currentVersion);
+  });
 });
 
 it('doctor names a process of 1.9.0 that has started after the migration, and today’s processes still start', async () => {

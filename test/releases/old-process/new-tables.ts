@@ -11,9 +11,10 @@ import { startReceiver } from '../support/receiver';
 import type { StartOld } from '../../support/releases/release-process';
 import { channelOf, namespaceSecrets, startShop } from '../support/shop';
 import { verifiedWebhook } from '../support/verify';
-import { longOnly } from '../../support/long-run';
+import { longTest } from '../../support/long-run';
 
-export function testNewTables(start: StartOld): void {
+/** @param behindPgBouncer the tables on which the old process is tried behind PgBouncer */
+export function testNewTables(start: StartOld, behindPgBouncer: readonly ('new' | 'upgraded')[]): void {
   const cleanUps: (() => unknown)[] = [];
   afterEach(async () => {
     for (const cleanUp of cleanUps.splice(0).toReversed()) await cleanUp();
@@ -48,7 +49,8 @@ export function testNewTables(start: StartOld): void {
     return Object.assign(expectWorking, { url: bouncer?.url ?? database.url });
   }
 
-  it('starts on the newest tables, and records, publishes and sends', async () => {
+  // In CI, the rollback in `back-office.ts` starts one on the newest tables.
+  longTest('starts on the newest tables, and records, publishes and sends', async () => {
     const expectWorking = await startOn(await createTestDatabase());
     await expectWorking('first');
   });
@@ -91,9 +93,9 @@ export function testNewTables(start: StartOld): void {
     expect(await select(`status <> 'succeeded' OR attempts <> 1`)).toEqual([]);
   }
 
-  for (const [tables, empty] of [...longOnly(['new', false]), ['upgraded', true]] as const) {
+  for (const tables of behindPgBouncer) {
     testWithPgBouncer(`sends beside today's code behind PgBouncer, on ${tables} tables`, async () => {
-      const database = await createTestDatabase({ empty });
+      const database = await createTestDatabase({ empty: tables === 'upgraded' });
       const expectWorking = await startOn(database, { isPooled: true });
       await expectWorking('before');
       await expectBothSending(database, expectWorking.url);

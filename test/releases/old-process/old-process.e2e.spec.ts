@@ -1,3 +1,4 @@
+import { longOnly } from '../../support/long-run';
 import { lastRelease } from '../../support/releases/checkout';
 import { useRelease } from '../../support/releases/release-process';
 import { testBackOffice } from './back-office';
@@ -8,7 +9,7 @@ import { testSubscriptions } from './subscriptions';
 describe(`a process of ${lastRelease}`, () => {
   const start = useRelease(lastRelease);
   describe('on newer tables', () => {
-    testNewTables(start);
+    testNewTables(start, [...longOnly('new'), 'upgraded']);
   });
   describe('beside a new process', () => {
     testBackOffice(start);
