@@ -3,7 +3,7 @@ import { range } from '../../support/database/holds';
 import { stream, useExactRuns } from './exact-run';
 import type { LanePlan, Plan } from './plan';
 import { countStatements, type Report } from './report';
-import { longOnly, longTest } from '../../support/long-run';
+import { isLongRun, longOnly, longTest } from '../../support/long-run';
 
 const play = useExactRuns();
 
@@ -66,7 +66,8 @@ describe('four replicas', () => {
     expect(counts.claims).toBeLessThanOrEqual(50);
   });
 
-  it('that are idle claim at most 250 times for 100 events', async () => {
+  // In CI, the ten replicas below have this limit.
+  longTest('that are idle claim at most 250 times for 100 events', async () => {
     const counts = await claimsOf(replicas, { takesMs: 1, bursts: stream(100, 12) });
     expect(counts.claims).toBeLessThanOrEqual(250);
   });
@@ -74,7 +75,7 @@ describe('four replicas', () => {
 
 describe('eight replicas in a backlog', () => {
   it('get nothing from at most a tenth of their scans', async () => {
-    const lanes = [{ name: 'crm', takesMs: 1, bursts: [{ atMs: 0, count: 3_000 }] }];
+    const lanes = [{ name: 'crm', takesMs: 1, bursts: [{ atMs: 0, count: isLongRun ? 3_000 : 1_200 }] }];
     const plan = { workers: 8, webServers: 1, withoutPolls: true, warmUpMs: 2_000, durationMs: 100, lanes };
     const { trace } = await play(plan, { withTrace: true });
     const scans = trace!.filter((line) => line.includes('deliveries_claim_lanes'));

@@ -1,5 +1,5 @@
 // What follows the end of an outage. `outages.long.spec.ts` plays longer and larger ones beside a release.
-import { firstInCi, longOnly } from '../../support/long-run';
+import { firstInCi, isLongRun, longOnly } from '../../support/long-run';
 import {
   accepted,
   callsAfterSuccess,
@@ -16,6 +16,8 @@ import { badPayloads, brokenBesideFlaky, brokenTenant, waitingJobs } from './out
 import { maintenance, recoveries, recoveryMs } from './outages/recoveries';
 
 const play = useOutages();
+/** The polls of idle minutes would be most of these runs. */
+const fewerPolls = isLongRun ? {} : { pollIntervalMs: 4_000 };
 
 it.each(firstInCi(['jobs', 'emails'] as const))(
   '100 %s follow within 30 seconds of the first success, once each',
@@ -30,18 +32,19 @@ it.each(firstInCi(['jobs', 'emails'] as const))(
 );
 
 it('a new job waits less than a second behind a catch-up of slow jobs, which go oldest first', async () => {
-  const plan = newMessagesBeside(500, 40, 1_000);
+  const [backlog, newCount] = isLongRun ? [500, 40] : [200, 16];
+  const plan = { ...newMessagesBeside(backlog, newCount, 1_000), ...fewerPolls };
   const report = await play(plan);
 
-  const retried = accepted(report).filter(({ id }) => id < 500);
-  expect(retried.length).toBeGreaterThan(450);
+  const retried = accepted(report).filter(({ id }) => id < backlog);
+  expect(retried.length).toBeGreaterThan(0.9 * backlog);
   expect(retried.slice(0, 80).filter(({ id }) => id >= 100).length).toBeLessThan(5);
   expect(longestWaitMs(report, plan)).toBeLessThan(1_000);
 });
 
 it('perSecond holds during a catch-up', async () => {
   const options = { perSecond: 2, retry: { first: '10m', max: '10m' } } as const;
-  const report = await play({ ...outageOf(2 * minute, 40), options });
+  const report = await play({ ...outageOf(2 * minute, 40), options, ...fewerPolls });
 
   const times = accepted(report).map(({ atMs }) => atMs);
   expect(times).toHaveLength(41);
@@ -58,7 +61,7 @@ it.each([8_000, ...longOnly(5)])(
       { atMs: 0, count: 20 },
       { atMs: 2 * minute, count: 1 },
     ];
-    const plan = { ...outageOf(2 * minute), bursts, options, refusalMs, maxMs: 3 * minute };
+    const plan = { ...outageOf(2 * minute), bursts, options, refusalMs, maxMs: 3 * minute, ...fewerPolls };
     const report = await play({ ...plan, maxAccepted: 1 });
     // With `maxAttempts`, only the retries come that are due anyway.
     const without = await play({ ...plan, maxAccepted: 1, options: { ...options, maxAttempts: 99 } });
@@ -69,7 +72,7 @@ it.each([8_000, ...longOnly(5)])(
 );
 
 // A rolling deployment is played with real processes, in `../workers/catch-up`.
-const names = ['one tenant', ...longOnly('one mail domain'), 'flapping', 'a rate limit', 'a crash'] as const;
+const names = [...longOnly('one tenant', 'one mail domain'), 'flapping', 'a rate limit', 'a crash'] as const;
 
 it.each([...names.map((name) => [name, recoveries[name]] as const), ['a maintenance page', maintenance] as const])(
   'the backlog follows after %s',
@@ -81,15 +84,21 @@ it.each([...names.map((name) => [name, recoveries[name]] as const), ['a maintena
   },
 );
 
-it('the ordered retries of each of 20 tenants follow its first success, beside a tenant that stays broken', async () => {
-  const plan = manyReceivers({ count: 20, kind: 'jobs', hasKeys: true, isPartial: true, hasBrokenGroup: true });
-  const report = await play(plan);
+it.each([4, ...longOnly(20)])(
+  'the ordered retries of each of %d tenants follow its first success, beside a tenant that stays broken',
+  async (tenants) => {
+    const plan = {
+      ...manyReceivers({ count: tenants, kind: 'jobs', hasKeys: true, isPartial: true, hasBrokenGroup: true }),
+      ...fewerPolls,
+    };
+    const report = await play(plan);
 
-  const [broken, ...others] = recoveriesMs(report, plan);
-  expect(broken).toBe(Infinity);
-  expect(Math.max(...others)).toBeLessThan(30_000);
-  expect(earlyAttempts(report, plan).filter((count, id) => count > 0 && groupOf(id, plan) === 0)).toEqual([]);
-});
+    const [broken, ...others] = recoveriesMs(report, plan);
+    expect(broken).toBe(Infinity);
+    expect(Math.max(...others)).toBeLessThan(30_000);
+    expect(earlyAttempts(report, plan).filter((count, id) => count > 0 && groupOf(id, plan) === 0)).toEqual([]);
+  },
+);
 
 it.each([15, ...longOnly(200)])('%d lanes that come back together take at most 2 statements a retry', async (count) => {
   const plan = manyReceivers({ count, kind: 'lane', hasKeys: false, returnsTogether: true });

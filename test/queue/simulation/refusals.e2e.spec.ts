@@ -22,13 +22,16 @@ it('a quiet endpoint that answers 429 for 15 seconds gets its next messages at o
   expect(acceptedOf(run.calls).map(({ id }) => id)).toEqual([1, 2, 3]);
 });
 
-it.each(['endpoint', 'api'] as const)('a lasting 429 gets few requests, and its end is noticed (%s)', async (kind) => {
-  const inputAtMs = every(5_000, 30);
-  const run = await play({ kind, backlog: 1, inputAtMs, limit: closed, later: { atMs: 120_000 } }, 165_000);
+it.each(['endpoint', ...longOnly('api')] as const)(
+  'a lasting 429 gets few requests, and its end is noticed (%s)',
+  async (kind) => {
+    const inputAtMs = every(5_000, 30);
+    const run = await play({ kind, backlog: 1, inputAtMs, limit: closed, later: { atMs: 120_000 } }, 165_000);
 
-  expect(run.calls.filter(({ atMs }) => atMs > 60_000 && atMs < 120_000).length).toBeLessThanOrEqual(10);
-  expect(acceptedOf(run.calls).length).toBeGreaterThan(15);
-});
+    expect(run.calls.filter(({ atMs }) => atMs > 60_000 && atMs < 120_000).length).toBeLessThanOrEqual(10);
+    expect(acceptedOf(run.calls).length).toBeGreaterThan(15);
+  },
+);
 
 it.each([{ count: 1, processes: 3 }, ...longOnly({ count: 3, processes: 1 })])(
   'a 403 for some emails delays no link once another was accepted (%j)',

@@ -75,16 +75,16 @@ it.each(['rising', ...longOnly('scattered')] as const)(
   servesSubjectsInTurn,
 );
 
-it.each([
-  [10, 30],
-  [1, 5],
-])('two workers use the rate of an endpoint with perSecond: %i', async (perSecond, count) => {
-  const lanes = [{ name: 'shop', customer: 'acme', perSecond, takesMs: 1, bursts: [{ atMs: 0, count }] }];
-  const times = (await play({ workers: 2, durationMs: 100, lanes })).starts.map(({ atMs }) => atMs);
-  expect(times).toHaveLength(count);
-  const seconds = (Math.max(...times) - Math.min(...times)) / 1_000;
-  expect((count - 1) / seconds).toBeGreaterThanOrEqual(0.9 * perSecond);
-});
+it.each([[10, 30], ...longOnly([1, 5])])(
+  'two workers use the rate of an endpoint with perSecond: %i',
+  async (perSecond, count) => {
+    const lanes = [{ name: 'shop', customer: 'acme', perSecond, takesMs: 1, bursts: [{ atMs: 0, count }] }];
+    const times = (await play({ workers: 2, durationMs: 100, lanes })).starts.map(({ atMs }) => atMs);
+    expect(times).toHaveLength(count);
+    const seconds = (Math.max(...times) - Math.min(...times)) / 1_000;
+    expect((count - 1) / seconds).toBeGreaterThanOrEqual(0.9 * perSecond);
+  },
+);
 
 it('drains that never catch up continue where the last one stopped', async () => {
   const bursts = range(3).map((tenant) => ({ atMs: 0, count: 4, tenant }));
