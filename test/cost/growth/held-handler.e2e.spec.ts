@@ -1,24 +1,26 @@
 import { Claimer } from '../../../libs/queue/src/workers/claim/claimer';
 import { handlerOf, orderPaid } from '../../support/handlers/handlers';
 import { startDeliveriesApp } from '../../support/deliveries-app';
+import { isLongRun } from '../../support/long-run';
 import { createTestDatabase } from '../../support/test-database';
 import { gate, until } from '../../support/until';
 import { vacuum } from '../../support/vacuum';
 import { addBallast, ofHandler } from '../../support/database/ballast';
 import { type Run, totalOf, watchPages } from './support/reads';
 
-const waiting = 100_000;
+/** A claim that visits each tenant reads several pages for each, so 10,000 of them are far beyond the limit. */
+const manyTenants = isLongRun ? 100_000 : 10_000;
 const mostOf = (runs: Run[]): number =>
   Math.max(...runs.filter(({ statement }) => statement.includes('claimed AS')).map(({ pages }) => pages));
 
 afterEach(() => jest.restoreAllMocks());
 
 it.each([
-  [10, 300],
-  [waiting, 3_000],
+  [100_000, 10, 300],
+  [manyTenants, manyTenants, 3_000],
 ])(
-  `a held handler with ${waiting} deliveries of %i tenants costs a claim at most %i pages`,
-  async (tenants, mostPages) => {
+  'a held handler with %i deliveries of %i tenants costs a claim at most %i pages',
+  async (waiting, tenants, mostPages) => {
     const database = await createTestDatabase();
     const place = { ...ofHandler('crm'), destination: `'crm (order_paid)'`, tenant: `'crm ' || n % ${tenants}` };
     await addBallast(database, place, 0, waiting);

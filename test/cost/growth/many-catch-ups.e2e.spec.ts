@@ -10,7 +10,7 @@ import { totalOf, watchPages } from './support/reads';
 
 const fixture = useApp();
 const { database } = fixture;
-const sizes = isLongRun ? [20, 200] : [5, 50];
+const sizes = isLongRun ? [20, 200] : [50];
 const retriesEach = 10;
 
 const dueLater = `now() + interval '30 minutes' + n * interval '1 ms'`;

@@ -2,10 +2,12 @@ import { DeliveryNotFoundError, failed, succeeded, type CleanUpReport } from 'ne
 import { countOf, deadlocks, insertRows } from '../../support/database/ended-rows';
 import { enqueue } from '../../support/channels/enqueue';
 import { useApp } from '../../support/fixture';
+import { isLongRun } from '../../support/long-run';
 import { until } from '../../support/until';
 import { scriptedChannel } from '../../support/channels/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 
+const [expired, expiredFailures, retries, sent] = isLongRun ? [20_000, 2_000, 300, 1_500] : [10_000, 1_000, 120, 450];
 let apps: DeliveriesApp[] = [];
 
 const { database } = useApp({
@@ -27,18 +29,19 @@ it('clean-ups by four replicas and an operator don’t deadlock with workers or 
   const quiet = { cleanUpInterval: false, pollInterval: 50 } as const;
   const replicas = await Promise.all(Array.from({ length: 4 }, () => start(database.url, [channel.type], quiet)));
   const byHand = await start(database.url, [channel.type], { ...quiet, run: [] });
-  await insertRows(database, { count: 20_000, settledAgo: "interval '8 days'" });
+  await insertRows(database, { count: expired, settledAgo: "interval '8 days'" });
   // Also past their retention, so that clean-up and the operator compete for the same rows.
-  await insertRows(database, { count: 2_000, status: 'failed', settledAgo: "interval '31 days'" });
+  await insertRows(database, { count: expiredFailures, status: 'failed', settledAgo: "interval '31 days'" });
   const dead = await database.query<{ id: string }>(
-    "SELECT id FROM deliveries.deliveries WHERE status = 'failed' ORDER BY random() LIMIT 300",
+    "SELECT id FROM deliveries.deliveries WHERE status = 'failed' ORDER BY random() LIMIT $1",
+    [retries],
   );
   await enqueue(
     byHand,
     channel,
-    Array.from({ length: 1_500 }, (_, n) => (n % 3 === 0 ? { script: 'fails' } : {})),
+    Array.from({ length: sent }, (_, n) => (n % 3 === 0 ? { script: 'fails' } : {})),
   );
-  const total = 23_500;
+  const total = expired + expiredFailures + sent;
 
   const reports: CleanUpReport[] = [];
   const clean = async ({ cleaner }: DeliveriesApp): Promise<void> => {
@@ -67,13 +70,13 @@ it('clean-ups by four replicas and an operator don’t deadlock with workers or 
   expect(
     (await countOf(database, 'deliveries', "status = 'succeeded'")) +
       (await countOf(database, 'deliveries', "status = 'failed'")),
-  ).toBe(1_500 + retried);
+  ).toBe(sent + retried);
 
   const reported = reports.reduce((sum, { deleted }) => sum + deleted.succeeded + deleted.failed, 0);
   expect(reported).toBe(total - (await countOf(database, 'deliveries')));
   // The trigger writes one row per event that lost a delivery, and here each delivery has its own event.
   expect(await countOf(database, 'delivery_removals')).toBe(reported);
-  expect(reported).toBe(22_000 - retried);
+  expect(reported).toBe(expired + expiredFailures - retried);
   expect(reports.filter(({ deleted }) => deleted.succeeded > 0).length).toBeGreaterThan(1);
   await Promise.all(apps.map((app) => app.close()));
   expect(await deadlocks(database)).toBe(0);

@@ -3,6 +3,7 @@ import { runCommand } from '../../../support/operators/commands';
 import { enqueue } from '../../../support/channels/enqueue';
 import { scriptedChannel, type ScriptedChannel } from '../../../support/channels/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../../support/deliveries-app';
+import { longTest } from '../../../support/long-run';
 import { createTestDatabase } from '../../../support/test-database';
 import { until } from '../../../support/until';
 import { psql, routeTo, type Server, Servers } from './servers';
@@ -121,7 +122,7 @@ describe('a dump that gets the OIDs of its original on another cluster', () => {
     await expectPaused(copy.url);
   });
 
-  test('is still a copy after pg_upgrade', async () => {
+  longTest('is still a copy after pg_upgrade', async () => {
     const { url } = await servers.upgrade(await restored());
     expect(psql(url, oids)).toBe(psql(production.url, oids));
     await expectPaused(url);

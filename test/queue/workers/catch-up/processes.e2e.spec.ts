@@ -3,6 +3,7 @@ import { callers, emailHandlers, type Order, start } from './outage.hosted';
 import { lastRelease } from '../../../support/releases/checkout';
 import { useRelease } from '../../../support/releases/release-process';
 import { useApp } from '../../../support/fixture';
+import { isLongRun } from '../../../support/long-run';
 import { startTestReceiver } from '../../../support/receiver';
 import { until } from '../../../support/until';
 import { awaitFailing, passMinutes, range, urlWithRightsOf } from './support';
@@ -11,6 +12,8 @@ const fixture = useApp();
 const { database } = fixture;
 const program = require.resolve('./outage.hosted');
 const startToday = useRelease('today');
+/** How many emails wait, and how many jobs or deliveries of each caller. */
+const backlog = isLongRun ? 100 : 31;
 
 /** A relay and an HTTP receiver, which are down at first. The applications get the rights of the last release. */
 async function startReceivers() {
@@ -47,27 +50,29 @@ it('after an outage and one success, two processes send all waiting emails, jobs
   fixture.onCleanup(child.stop);
   const here = await startHere(args);
   for (const [index, name] of emailHandlers.entries()) {
-    await child.ask({ name, numbers: range(index === 0 ? 34 : 33) });
+    await child.ask({ name, numbers: range(Math.floor(backlog / 3) + (index === 0 ? 1 : 0)) });
   }
-  for (const name of callers) await here.answer({ name, numbers: range(100) });
+  for (const name of callers) await here.answer({ name, numbers: range(backlog) });
   // Only the heads of the 25 keys are tried.
-  await awaitRetries(425);
+  await awaitRetries(4 * backlog + 25);
   await awaitFailing(database, 7);
 
   // Without a catch-up, the last retries would be due 18 minutes later.
   state.isDown = false;
   await passMinutes(database, 2);
-  await here.answer({ name: 'welcome', numbers: [100] });
-  for (const name of ['plain', 'batch', 'fax']) await child.ask({ name, numbers: [100] });
+  await here.answer({ name: 'welcome', numbers: [backlog] });
+  for (const name of ['plain', 'batch', 'fax']) await child.ask({ name, numbers: [backlog] });
   await child.ask({ name: 'ordered', numbers: [-1] });
   const ended = await fixture.ended();
 
   expect(ended.filter(({ status, attempts }) => status !== 'succeeded' || attempts > 2)).toEqual([]);
-  expect([...relay.mailboxes.values()].map((messages) => messages.length)).toEqual(Array(101).fill(1));
+  expect([...relay.mailboxes.values()].map((messages) => messages.length)).toEqual(Array(backlog + 1).fill(1));
   const callsOf = (name: string) => state.calls.filter((call) => call.name === name);
   const numbersOf = (name: string) => callsOf(name).flatMap(({ numbers }) => numbers);
-  for (const name of ['plain', 'batch', 'fax']) expect(numbersOf(name).toSorted((a, b) => a - b)).toEqual(range(101));
+  for (const name of ['plain', 'batch', 'fax']) {
+    expect(numbersOf(name).toSorted((a, b) => a - b)).toEqual(range(backlog + 1));
+  }
   const byKey = (a: number, b: number) => (a % 25) - (b % 25);
-  expect(numbersOf('ordered').toSorted(byKey)).toEqual(range(101, -1).toSorted(byKey));
-  expect(callsOf('batch').length).toBeLessThan(101);
+  expect(numbersOf('ordered').toSorted(byKey)).toEqual(range(backlog + 1, -1).toSorted(byKey));
+  expect(callsOf('batch').length).toBeLessThan(backlog + 1);
 });

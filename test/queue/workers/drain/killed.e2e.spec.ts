@@ -4,8 +4,11 @@ import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { scriptedChannel } from '../../../support/channels/scripted-channel';
 import { startDeliveriesApp } from '../../../support/deliveries-app';
+import { isLongRun } from '../../../support/long-run';
 import { createTestDatabase } from '../../../support/test-database';
 import { endOf, spawnTs } from '../../../support/ts-child';
+
+const killedRounds = isLongRun ? 2 : 1;
 
 test('drains that run two at a time and are killed at random deliver everything, and each key in order', async () => {
   let seed = 42;
@@ -13,7 +16,7 @@ test('drains that run two at a time and are killed at random deliver everything,
   const database = await createTestDatabase();
   const { type } = scriptedChannel({ name: 'mail', maxAge: '1d' });
   const app = await startDeliveriesApp(database.url, [type], { workers: 0, listen: false });
-  const all = Array.from({ length: 300 }, (_, n) => n);
+  const all = Array.from({ length: isLongRun ? 300 : 120 }, (_, n) => n);
   const keyOf = (n: number) => (n % 3 === 0 ? `key ${n % 5}` : undefined);
   const drafts = all.map((n) => ({
     destination: 'test',
@@ -53,10 +56,10 @@ test('drains that run two at a time and are killed at random deliver everything,
 
   try {
     const killed = [];
-    for (let round = 0; round < 2; round += 1) {
+    for (let round = 0; round < killedRounds; round += 1) {
       killed.push(...(await Promise.all([drain(1 + random(40)), drain(1 + random(40))])));
     }
-    expect(killed.map(({ signal }) => signal)).toEqual(['SIGKILL', 'SIGKILL', 'SIGKILL', 'SIGKILL']);
+    expect(killed.map(({ signal }) => signal)).toEqual(Array(2 * killedRounds).fill('SIGKILL'));
     // What the killed ones held is due again when its lease ends.
     await database.query(
       'UPDATE deliveries.deliveries SET due_at = now(), lease_expires_at = now() WHERE claim_token IS NOT NULL',

@@ -5,7 +5,7 @@ import { type Listener, type ListenerProgram, listenerPrograms, type Observed, r
 import type { Run } from './support/listeners.child';
 import { firstSeed, useChild } from './support/searcher';
 import { lastRelease } from '../../../../support/releases/checkout';
-import { isLongRun, longOnly } from '../../../../support/long-run';
+import { firstInCi, isLongRun, longOnly } from '../../../../support/long-run';
 
 type Runner = (run: Run) => Promise<Observed[]>;
 const today: Runner = useChild('listeners');
@@ -63,7 +63,8 @@ const inPackage = (programs: readonly ListenerProgram[]): ListenerProgram[] =>
 const sample = (seed: number, numRuns: number): ListenerProgram[] =>
   fc.sample(listenerPrograms, { seed, numRuns, unbiased: true });
 
-it.each(withPackage.map((client, index) => ({ client, seed: firstSeed * 100 + index })))(
+// `../late-work.slow.spec.ts` has fixed programs for each of the clients.
+it.each(firstInCi(withPackage, 2).map((client, index) => ({ client, seed: firstSeed * 100 + index })))(
   'stores what the releases and the package store, with $client (seed $seed)',
   async ({ client, seed }) => {
     const programs = sample(seed, count);
