@@ -1,4 +1,0 @@
-// @starts-first
-import { testChain } from './chain';
-
-testChain([1], 1);
