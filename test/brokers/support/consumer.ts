@@ -3,7 +3,7 @@ import { Obstacles } from 'nest-deliveries';
 import { received, WebhooksModule, type WebhookVerifierOptions } from 'nest-deliveries/webhooks';
 import { keyringOf } from '../../support/webhooks/inbox-app';
 import { handlerOf } from '../../support/handlers/handlers';
-import { startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
+import { rarePolls, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import type { BrokerFixture } from './fixture';
 
@@ -30,6 +30,7 @@ export async function startConsumer(
   );
   const app = await startDeliveriesApp(fixture.database.url, providers ?? [all], {
     imports: [WebhooksModule.forRoot({ keyring: keyringOf('a'), receive: { orders } })],
+    ...rarePolls,
     sendTimeout: '20s',
     lease: '30s',
     ...options,

@@ -8,7 +8,7 @@ import { testOperators } from './operators';
 import { numbered } from './publisher';
 import type { BrokerFixture } from './fixture';
 import { largestMessage, type Server, startLimit } from '../../support/servers/brokers';
-import { isLongRun } from '../../support/long-run';
+import { isLongRun, longTest } from '../../support/long-run';
 
 /** The tests that each broker must pass. */
 export function testEveryBroker(bus: Bus, fixture: BrokerFixture, server: () => Server): void {
@@ -134,40 +134,48 @@ export function testEveryBroker(bus: Bus, fixture: BrokerFixture, server: () => 
     await until('the connection is closed', () => up.connections() === 0);
   });
 
-  test('keeps the order of first arrivals for each of 100 keys, with two processes and lost connections', async () => {
-    await bus.declare(server(), 'ordered');
-    const proxy = await fixture.proxy(server());
-    const children = [1, 2].map(() => fixture.spawn(bus, { ...server(), url: proxy.url }));
-    await start(proxy.url, { workers: 0 });
-    await Promise.all(children.map(({ ready }) => ready));
-    const keys = Array.from({ length: 100 }, (_, key) => `key ${key}`);
-    const turns = [0, 1, 2, 3, 4, 5];
-    const frozen = proxy.freezeAfter((chunk) => chunk.includes('{"n":2}'));
-    for (const n of turns) {
-      await fixture.publish(keys.map((orderingKey) => ({ destination: 'ordered.x', payload: { n }, orderingKey })));
-    }
-    await frozen;
-    proxy.cut();
-    proxy.thaw();
-    await fixture.ended();
+  // The queue keeps this order, whatever the broker.
+  const testOfOrder = bus.name === 'nats' ? test : longTest;
 
-    const firsts = new Map(keys.map((key) => [key, new Set<number>()]));
-    for (const { consumed, payload } of await bus.take(server(), 'ordered')) {
-      firsts.get(consumed.orderingKey!)!.add(payload.n);
-    }
-    expect([...firsts.values()].map((numbers) => [...numbers])).toEqual(keys.map(() => turns));
-    expect(children.map(({ published }) => published > 0)).toEqual([true, true]);
-  });
+  testOfOrder(
+    'keeps the order of first arrivals for each of 100 keys, with two processes and lost connections',
+    async () => {
+      await bus.declare(server(), 'ordered');
+      const proxy = await fixture.proxy(server());
+      const children = [1, 2].map(() => fixture.spawn(bus, { ...server(), url: proxy.url }));
+      await start(proxy.url, { workers: 0 });
+      await Promise.all(children.map(({ ready }) => ready));
+      const keys = Array.from({ length: 100 }, (_, key) => `key ${key}`);
+      const turns = [0, 1, 2, 3, 4, 5];
+      const frozen = proxy.freezeAfter((chunk) => chunk.includes('{"n":2}'));
+      for (const n of turns) {
+        await fixture.publish(keys.map((orderingKey) => ({ destination: 'ordered.x', payload: { n }, orderingKey })));
+      }
+      await frozen;
+      proxy.cut();
+      proxy.thaw();
+      await fixture.ended();
+
+      const firsts = new Map(keys.map((key) => [key, new Set<number>()]));
+      for (const { consumed, payload } of await bus.take(server(), 'ordered')) {
+        firsts.get(consumed.orderingKey!)!.add(payload.n);
+      }
+      expect([...firsts.values()].map((numbers) => [...numbers])).toEqual(keys.map(() => turns));
+      expect(children.map(({ published }) => published > 0)).toEqual([true, true]);
+    },
+  );
 
   // What operators see differs only in the broker's name.
   if (isLongRun || bus.name === 'nats') testOperators(bus, fixture, server);
   testConsuming(bus, fixture, server);
 
+  const count = isLongRun ? 1_000 : 500;
+
   test(
-    'loses nothing if the broker is killed during 1,000 messages',
+    `loses nothing if the broker is killed during ${count} messages`,
     async () => {
-      const result = await fixture.killDuring(bus, server(), 1_000);
-      expect(result).toEqual({ isInterrupted: true, atFirstAttempt: 1_000, missing: [] });
+      const result = await fixture.killDuring(bus, server(), count);
+      expect(result).toEqual({ isInterrupted: true, atFirstAttempt: count, missing: [] });
     },
     2 * startLimit,
   );

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { DeliveryDraft } from 'nest-deliveries';
 import type { Broker } from 'nest-deliveries/brokers';
-import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
+import { type DeliveriesApp, rarePolls, type TestOptions } from '../../support/deliveries-app';
 import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy';
 import { useApp } from '../../support/fixture';
 import { endOf, spawnTs } from '../../support/ts-child';
@@ -31,7 +31,8 @@ export class BrokerFixture {
   }
 
   async start(broker: Broker, options: TestOptions = {}): Promise<void> {
-    const settings = { sendTimeout: '20s', lease: '30s', channels: { bus: { maxAttempts: 1 } }, ...options } as const;
+    const channels = { bus: { maxAttempts: 1 } };
+    const settings = { ...rarePolls, sendTimeout: '20s', lease: '30s', channels, ...options } as const;
     this.app = await this.fixture.start([busChannel(() => broker)], settings);
   }
 
