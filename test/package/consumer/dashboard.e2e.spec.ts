@@ -10,7 +10,7 @@ import { seriousFindings } from '../../support/operators/axe';
 import { describeInBrowser, TestBrowser } from '../../support/operators/browser';
 import { dashboardOf } from '../../commands/dashboard-process';
 import { useApp } from '../../support/fixture';
-import { firstInCi } from '../../support/long-run';
+import { longTest } from '../../support/long-run';
 import { installPackages } from './support/make-application';
 import { packPackage } from './support/tarball';
 
@@ -53,7 +53,8 @@ describeInBrowser('the command dashboard in a new application without admin', ()
     expect(first).toBe('recorded');
   }
 
-  test.each(firstInCi(adapters))(
+  // In CI, package.e2e.spec.ts starts the installed command, and test/commands uses its pages.
+  longTest.each(adapters)(
     'finds a story and retries its failure on %s',
     async (adapter) => {
       const cwd = await install(adapter);

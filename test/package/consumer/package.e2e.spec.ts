@@ -1,5 +1,5 @@
 // @starts-first
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import {
   existsSync,
   mkdirSync,
@@ -14,6 +14,7 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import * as ts from 'typescript';
 import packageJson from '../../../package.json';
+import { dashboardOf } from '../../commands/dashboard-process';
 import { createTestDatabase } from '../../support/test-database';
 import { nest12, testedPeers } from './support/combinations';
 import { makeApplication } from './support/make-application';
@@ -304,12 +305,25 @@ export class AppModule {}
   const database = await createTestDatabase({ empty: true });
   const run = (command: string, ...args: string[]): string =>
     execFileSync(command, args, { cwd: application, encoding: 'utf8' });
-  const deliveries = (...args: string[]): string =>
-    run(join(application, 'node_modules/.bin/nest-deliveries'), ...args);
+  const bin = join(application, 'node_modules/.bin/nest-deliveries');
+  const deliveries = (...args: string[]): string => run(bin, ...args);
   writeFileSync(join(application, '.env'), `DATABASE_URL=${database.url}\n`);
   expect(deliveries('--help')).toMatch(/^Usage: nest-deliveries [^]*migrate .*Create or update the tables/);
   expect(run('npx', '--no', '--', 'nest-deliveries', 'migrate')).toMatch(/^Applied version 1/);
   expect(deliveries('migrate', '--status')).toContain('up to date');
   expect(JSON.parse(deliveries('list', '--json'))).toEqual({ deliveries: [] });
+
+  const dashboardArgs = ['dashboard', '--port', '0'];
+  const shell = { cwd: application, env: { PATH: process.env.PATH } };
+  const dashboard = await dashboardOf(spawn(bin, dashboardArgs, shell));
+  try {
+    expect((await fetch(new URL('/nest-deliveries/now', dashboard.link))).status).toBe(403);
+  } finally {
+    await dashboard.close();
+  }
+  rmSync(join(application, 'node_modules/@nestjs/platform-express'), { recursive: true });
+  expect(spawnSync(bin, dashboardArgs, { ...shell, encoding: 'utf8', timeout: 120_000 }).stderr).toBe(
+    'nest-deliveries: The dashboard needs an HTTP adapter: run "npm install @nestjs/platform-express@12".\n',
+  );
   await database.drop();
 }, 300_000);

@@ -96,11 +96,21 @@ function deleteOutdatedPackages(): void {
   }
 }
 
+/** `npm run typecheck` checks the same files, and the check changes nothing in the output. */
+function skipTypeCheck(configFile: string): void {
+  const config = JSON.parse(readFileSync(configFile, 'utf8')) as { compilerOptions: object };
+  writeFileSync(
+    configFile,
+    JSON.stringify({ ...config, compilerOptions: { ...config.compilerOptions, noCheck: true } }),
+  );
+}
+
 /** Builds the package in a copy of this repository, and returns the path of its tarball. */
 async function buildAndPack(folder: string): Promise<string> {
   const cwd = join(folder, 'repository');
   copyRepository(cwd);
   symlinkSync(join(root, 'node_modules'), join(cwd, 'node_modules'));
+  skipTypeCheck(join(cwd, 'tsconfig.package.json'));
   await run('npm', ['run', '--silent', 'build:package'], { cwd });
   // The output of scripts would precede the JSON.
   const { stdout } = await run('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', folder], { cwd });
