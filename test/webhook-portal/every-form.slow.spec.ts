@@ -2,7 +2,7 @@ import { DataSource } from 'typeorm';
 import { useApp } from '../support/fixture';
 import { checkForms } from '../support/forms/check-forms';
 import type { Site } from '../support/forms/site';
-import { isLongRun } from '../support/long-run';
+import { isLongRun, longTest } from '../support/long-run';
 import { until } from '../support/until';
 import { startWithPortal } from '../support/webhooks/portal-visitor';
 import type { Customer, SenderApp } from '../support/webhooks/sender-app';
@@ -48,46 +48,53 @@ async function addRecoveringEndpoint(sender: SenderApp, { own, tenant }: Custome
   return id;
 }
 
-it('lets every form be sent twice, and from a stale page', async () => {
-  let customer: Customer;
-  let recovering: string;
-  let firstSecretId: string | undefined;
-  const session = { guards: [{ canActivate: () => true }], tenantOf: () => customer.tenant };
-  const sender = fixture.keep(await startWithPortal(fixture.database.url, { portal: { session } }));
-  const otherReceiver = await sender.receiver();
-  otherReceiver.answer(() => 400);
-  const site: Site = {
-    async start() {
-      customer = await blockedCustomer(sender);
-      firstSecretId = (await customer.own.endpoints()).items[0]!.secretId;
-      recovering = await addRecoveringEndpoint(sender, customer, otherReceiver.url);
-      return { urls: [`${await sender.app.getUrl()}/webhooks/endpoints`] };
-    },
-    async state() {
-      const { own, id, receiver } = customer;
-      const { items } = await own.endpoints();
-      const { description, headerNames, status, secretId, oldSecretsExpireAt } =
-        items.find((each) => each.id === id) ?? {};
-      // A rotation makes another secret old, and doesn't bring back one that was ended.
-      const hasOldSecrets = { [secretId === firstSecretId ? 'beforeRotation' : 'afterRotation']: !!oldSecretsExpireAt };
-      return {
-        endpoints: items.length,
-        endpoint: { description, headers: headerNames?.join(), status, hasOldSecrets },
-        requests: receiver.arrivals.length,
-        recovery: (await own.recovery(recovering))?.state,
-      };
-    },
-    fill({ name }, { label }, tab) {
-      if (label === 'Add endpoint') return name === 'url' ? otherReceiver.url : undefined;
-      return { 'checked description': 'New', 'other headers': 'X-Other: 2' }[`${tab} ${name}`];
-    },
-    settle: async () => void (await untilIdle(customer)),
-    isRival: () => isLongRun,
-    pagesPerKind: 2,
-  };
+// CI has the double clicks and stale pages of actions.slow.spec.ts.
+longTest(
+  'lets every form be sent twice, and from a stale page',
+  async () => {
+    let customer: Customer;
+    let recovering: string;
+    let firstSecretId: string | undefined;
+    const session = { guards: [{ canActivate: () => true }], tenantOf: () => customer.tenant };
+    const sender = fixture.keep(await startWithPortal(fixture.database.url, { portal: { session } }));
+    const otherReceiver = await sender.receiver();
+    otherReceiver.answer(() => 400);
+    const site: Site = {
+      async start() {
+        customer = await blockedCustomer(sender);
+        firstSecretId = (await customer.own.endpoints()).items[0]!.secretId;
+        recovering = await addRecoveringEndpoint(sender, customer, otherReceiver.url);
+        return { urls: [`${await sender.app.getUrl()}/webhooks/endpoints`] };
+      },
+      async state() {
+        const { own, id, receiver } = customer;
+        const { items } = await own.endpoints();
+        const { description, headerNames, status, secretId, oldSecretsExpireAt } =
+          items.find((each) => each.id === id) ?? {};
+        // A rotation makes another secret old, and doesn't bring back one that was ended.
+        const hasOldSecrets = {
+          [secretId === firstSecretId ? 'beforeRotation' : 'afterRotation']: !!oldSecretsExpireAt,
+        };
+        return {
+          endpoints: items.length,
+          endpoint: { description, headers: headerNames?.join(), status, hasOldSecrets },
+          requests: receiver.arrivals.length,
+          recovery: (await own.recovery(recovering))?.state,
+        };
+      },
+      fill({ name }, { label }, tab) {
+        if (label === 'Add endpoint') return name === 'url' ? otherReceiver.url : undefined;
+        return { 'checked description': 'New', 'other headers': 'X-Other: 2' }[`${tab} ${name}`];
+      },
+      settle: async () => void (await untilIdle(customer)),
+      isRival: () => isLongRun,
+      pagesPerKind: 2,
+    };
 
-  const { forms, faults } = await checkForms(site);
+    const { forms, faults } = await checkForms(site);
 
-  expect(faults).toEqual([]);
-  expect(forms.length).toBeGreaterThan(10);
-}, 300_000);
+    expect(faults).toEqual([]);
+    expect(forms.length).toBeGreaterThan(10);
+  },
+  300_000,
+);

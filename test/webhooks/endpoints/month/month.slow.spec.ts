@@ -1,13 +1,15 @@
-// @starts-first
+/* oxlint-disable jest/no-standalone-expect -- testMonth declares a test */
 import { liveMonth } from './month';
 import { minute } from './time';
-import { isLongRun } from '../../../support/long-run';
+import { longTest } from '../../../support/long-run';
 
 const seeds = process.env.MONTH_SEED?.split(',').map(Number) ?? [1];
+// A month mixes the rules that CI checks one by one in the folder above.
+const testMonth = process.env.MONTH_SEED ? it : longTest;
 // month.long.spec.ts has 24.
-const customers = Number(process.env.MONTH_CUSTOMERS ?? (isLongRun ? 12 : 5));
+const customers = Number(process.env.MONTH_CUSTOMERS ?? 12);
 
-it.each(seeds)(
+testMonth.each(seeds)(
   'a month of webhooks goes as the guides say (seed %i)',
   async (seed) => {
     const counts = await liveMonth(seed, customers);
