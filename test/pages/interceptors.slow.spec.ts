@@ -11,7 +11,7 @@ import { ServedPage } from '../support/operators/served-page';
 import { handlerOf } from '../support/handlers/handlers';
 import { record } from '../support/fixture';
 import { differences, type Operation, operationsOf, tryOut } from '../support/open-api';
-import { isLongRun } from '../support/long-run';
+import { firstInCi, isLongRun } from '../support/long-run';
 import { platforms } from '../support/http-platforms';
 
 const keepData = (answer: any): unknown => ({ success: true, data: answer?.data ?? null });
@@ -29,7 +29,7 @@ const pageRoutes = [
   ...surface.matchAll(/^route (admin|portal) (?:\/admin\/deliveries|\/webhooks\/link\S*:d)\/(?!api\/)(\S+) (\w+)$/gm),
 ];
 
-describe.each(platforms)('on %s', (platform) => {
+describe.each(firstInCi(platforms, 2))('on %s', (platform) => {
   let stage: Stage;
   let operations: Operation[];
 

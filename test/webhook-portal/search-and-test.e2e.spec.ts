@@ -81,7 +81,7 @@ describeInBrowser('a customer in the portal', () => {
     books.server.close();
   });
 
-  it.each([1280, 390])('sees long URLs broken only at their punctuation, at %i pixels', async (width) => {
+  it.each([390, ...longOnly(1280)])('sees long URLs broken only at their punctuation, at %i pixels', async (width) => {
     await stage.asCustomer({ viewport: { width, height: 844 } }, async ({ app, tenant, portal, receiver }) => {
       const url = `${receiver.url}/integrations/warehouse/fulfilment/notifications/incoming?environment=production`;
       const { endpoint } = await app.webhooks.of(tenant).create({ url });

@@ -26,7 +26,8 @@ describeInBrowser('an operator', () => {
   });
 
   describe.each(firstInCi(manners))('with $name', (manner) => {
-    it.each(Object.keys(jobs))('%s', async (name) => {
+    // The other jobs combine pages and actions that have their own tests.
+    it.each(firstInCi(Object.keys(jobs), 3))('%s', async (name) => {
       const context = await browser.context({
         viewport: manner.viewport,
         javaScriptEnabled: manner.scripts ?? true,

@@ -8,7 +8,7 @@ import { keepTables } from '../support/kept-tables';
 import { followNumbers, idsOn, linksOf } from '../support/linked-numbers';
 import { record } from '../../support/fixture';
 import { flushReports } from '../../support/reports';
-import { isLongRun } from '../../support/long-run';
+import { isLongRun, longTest } from '../../support/long-run';
 
 const fixture = useFilledLists();
 
@@ -40,35 +40,40 @@ class Partners {
   }
 }
 
-test('linked numbers are exact beside a channel with and without lanes, once the first line reports late work', async () => {
-  const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' };
-  const app = (
-    await compileDeliveriesApp(fixture.database.url, [Partners], { ...rarePolls, admin })
-  ).createNestApplication({
-    logger: false,
-  });
-  try {
-    await app.listen(0, '127.0.0.1');
-    const events = ['hooli', undefined].flatMap((key) =>
-      [{ does: 'throw' }, { does: 'fail' }, { at: inDays(1) }].map((job) => ({
-        type: 'posted',
-        payload: { ...job, ...(key && { key }) },
-      })),
-    );
-    await record(app, ...events);
-    await fixture.reach(4, `channel = 'partners' AND last_error IS NOT NULL`);
-    await flushReports(app);
-    await fixture.database.query(`
+// CI has the crawl above.
+longTest(
+  'linked numbers are exact beside a channel with and without lanes, once the first line reports late work',
+  async () => {
+    const admin = { guards: [{ canActivate: () => true }], isOperator: () => true, actor: () => 'ada' };
+    const app = (
+      await compileDeliveriesApp(fixture.database.url, [Partners], { ...rarePolls, admin })
+    ).createNestApplication({
+      logger: false,
+    });
+    try {
+      await app.listen(0, '127.0.0.1');
+      const events = ['hooli', undefined].flatMap((key) =>
+        [{ does: 'throw' }, { does: 'fail' }, { at: inDays(1) }].map((job) => ({
+          type: 'posted',
+          payload: { ...job, ...(key && { key }) },
+        })),
+      );
+      await record(app, ...events);
+      await fixture.reach(4, `channel = 'partners' AND last_error IS NOT NULL`);
+      await flushReports(app);
+      await fixture.database.query(`
       UPDATE deliveries.deliveries SET created_at = created_at - interval '40 min', waiting_since = waiting_since - interval '40 min',
              due_at = due_at - interval '40 min' WHERE last_error IS NULL`);
-    const root = `${await app.getUrl()}/admin/deliveries/`;
-    const numbers = await followNumbers(root, isLongRun ? /partners/ : /partners.*status=failed/, /name=loyalty/);
-    expect(numbers.filter(({ said, found }) => said !== found)).toEqual([]);
-    expect(numbers.map(({ where }) => where)).toContainEqual(expect.stringMatching(/^receivers: .*lane=hooli/));
-  } finally {
-    await app.close();
-  }
-}, 180_000);
+      const root = `${await app.getUrl()}/admin/deliveries/`;
+      const numbers = await followNumbers(root, /partners/);
+      expect(numbers.filter(({ said, found }) => said !== found)).toEqual([]);
+      expect(numbers.map(({ where }) => where)).toContainEqual(expect.stringMatching(/^receivers: .*lane=hooli/));
+    } finally {
+      await app.close();
+    }
+  },
+  180_000,
+);
 
 describe('a bulk action', () => {
   const rows = () =>

@@ -1,4 +1,3 @@
-import { isLongRun } from '../../support/long-run';
 import { ServedPage, textOf } from '../../support/operators/served-page';
 
 export const linksOf = ({ html, url }: Pick<ServedPage, 'html' | 'url'>): { text: string; url: URL }[] =>
@@ -26,13 +25,11 @@ export async function idsOn(page: ServedPage): Promise<string[]> {
  * Visits every page that links lead to.
  *
  * @param withTabs the lists whose tabs are followed too
- * @param handlersInCi the handlers whose pages CI visits
  * @returns the linked numbers of deliveries, each with the number of rows that it opens
  */
 export async function followNumbers(
   root: string,
   withTabs: RegExp,
-  handlersInCi = /./,
 ): Promise<{ where: string; said: number; found: number }[]> {
   const opened = new Map<string, { page: ServedPage; rows?: number }>();
   const open = async (url: string) =>
@@ -47,7 +44,6 @@ export async function followNumbers(
       const path = url.href.replace(root, '');
       // Other periods and single deliveries have no further counts.
       if (!url.href.startsWith(root) || /^messages\/|#|[?&](window|after)=/.test(path)) continue;
-      if (!isLongRun && path.startsWith('handler?') && !handlersInCi.test(path)) continue;
       const said = /(?:^|\s)(\d+)(?:\s(?!receivers|handlers)|$)/.exec(text)?.[1];
       if (!path.startsWith('messages?')) toVisit.add(url.href);
       if (!path.startsWith('messages') || said === undefined) continue;

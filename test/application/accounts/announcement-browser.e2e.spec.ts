@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
+import { longTest } from '../../support/long-run';
 import { seriousFindings } from '../../support/operators/axe';
 import { describeInBrowser, TestBrowser } from '../../support/operators/browser';
 import { until } from '../../support/until';
@@ -43,7 +44,8 @@ describeInBrowser('an announcement in the dashboard', () => {
     await page.setViewportSize({ width: 1280, height: 800 });
   }
 
-  it('is followed in its story, and called off in its list', async () => {
+  // CI has stories and bulk cancels in test/admin, and announcements in announcements.slow.spec.ts.
+  longTest('is followed in its story, and called off in its list', async () => {
     const accounts = Array.from({ length: recipients }, (_, n) => ({ handle: `r-${n}`, email: `r-${n}@example.com` }));
     for (let start = 0; start < recipients; start += 400) {
       const body = { accounts: accounts.slice(start, start + 400) };

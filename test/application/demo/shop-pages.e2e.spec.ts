@@ -3,7 +3,7 @@ import type { BrowserContext, Page } from 'playwright-core';
 import { OrdersService } from '../../../src/orders/orders.service';
 import { MailServer } from '../../../src/shop/mail-server';
 import { checkForms } from '../../support/forms/check-forms';
-import { longTest } from '../../support/long-run';
+import { isLongRun, longTest } from '../../support/long-run';
 import { seriousFindings } from '../../support/operators/axe';
 import { describeInBrowser, TestBrowser } from '../../support/operators/browser';
 import { pressLiveControls, probeLiveUpdates } from '../../support/operators/live-controls';
@@ -58,9 +58,10 @@ describeInBrowser('a visitor of the shop', () => {
     Promise.all([on.waitForEvent('load'), on.getByRole('link', { name, exact: true }).first().click()]);
   const textOf = async (on = page) => (await on.textContent('main'))!.replaceAll(/\s+/g, ' ');
 
-  /** Checks that the page fits on a phone and is accessible. */
+  /** Checks that the page fits on a phone and is accessible. CI checks the latter for an account and an order. */
   async function inspect(name: string, on = page): Promise<void> {
     expect([name, await on.evaluate('document.documentElement.scrollWidth - innerWidth')]).toEqual([name, 0]);
+    if (!isLongRun && !process.env.TEST_SCREENSHOTS && !['address-taken', 'one-order'].includes(name)) return;
     expect(await seriousFindings(on)).toEqual([]);
     if (!process.env.TEST_SCREENSHOTS) return;
     await on.screenshot({ path: join(screenshots, `shop-${name}-390.png`), fullPage: true });

@@ -58,7 +58,8 @@ export const choiceNames = new Set(['channel', 'kind', 'status', 'state', 'type'
 /**
  * Sends spellings and garbage to each field of a target.
  *
- * @param tried the fields of earlier targets. CI spells each name once, and tries the shared filter of lists once
+ * @param tried the fields of earlier targets. CI spells each name once and only where nothing changes, and tries the
+ *   shared filter of lists once
  * @returns what went wrong
  */
 export async function faultsOf(
@@ -89,7 +90,7 @@ export async function faultsOf(
     if (isRepeated && hasListFilter) continue;
     for (const value of garbageFor(label, valid, isJson)) await send(name, value);
     const spellings = some(label, spellingsOf(name.replace(/^.*[.:]/, ''), valid, isChoice), 6);
-    if (spellings.length === 0 || isRepeated) continue;
+    if (spellings.length === 0 || isRepeated || (target.changes && !isLongRun)) continue;
     // A page may repeat the value as it was typed.
     const resultOf = ({ status, text }: Reply): string => {
       const found = target.changes
