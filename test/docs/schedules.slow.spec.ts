@@ -5,7 +5,7 @@ import { Pool } from 'pg';
 import { DataSource } from 'typeorm';
 import { useHandlers } from '../support/handlers/handlers';
 import { hostDatabase, startApp } from '../support/deliveries-app';
-import { isLongRun } from '../support/long-run';
+import { isLongRun, longOnly } from '../support/long-run';
 import { AccountReports } from './schedules/account-reports';
 import { Billing, Shops } from './schedules/billing';
 import { playThreeDays, runReportNow } from './schedules/calls';
@@ -19,7 +19,7 @@ const stage = useHandlers();
 const year = new Date().getUTCFullYear() + 1;
 beforeAll(() => stage.database.query('CREATE TABLE carts (changed_at timestamptz)'));
 
-describe.each(['TypeORM', 'pg'])('with %s', (client) => {
+describe.each(['TypeORM', ...longOnly('pg')])('with %s', (client) => {
   /** Its schedules are at 12:30 UTC on 20 January, with no tick due. */
   async function start(...providers: Provider[]) {
     const { url } = stage.database;

@@ -1,8 +1,9 @@
+/* oxlint-disable jest/no-standalone-expect -- testOfCost declares a test */
 import { deliveryEvent, postponed } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Client } from 'pg';
 import { record } from '../support/fixture';
-import { isLongRun } from '../support/long-run';
+import { isLongRun, longTest } from '../support/long-run';
 import { until } from '../support/until';
 import { handlerOf, orderPaid, orders, useHandlers } from '../support/handlers/handlers';
 
@@ -41,19 +42,24 @@ async function costOfBacklog(options: object, beside: () => Promise<unknown>) {
 describe.each([
   ['unordered', {}],
   ['ordered', byOrder],
-])('%s', (_, options) => {
-  it('a backlog needs about as many claims beside leftovers, and beside a process without its handler', async () => {
-    const alone = await costOfBacklog(options, async () => undefined);
-    const withLeftovers = await costOfBacklog(options, () => leave(1_000, options));
-    const withOther = await costOfBacklog(options, () =>
-      fixture.start([handlerOf(orderPaid, { name: 'other' })], { pollInterval: '1s' }),
-    );
-    expect(alone.claims).toBeGreaterThan(20);
-    for (const { claims, returned } of [withLeftovers, withOther]) {
-      expect(returned).toBe(0);
-      expect(claims).toBeLessThan(1.5 * alone.claims + 20);
-    }
-  });
+])('%s', (order, options) => {
+  const testOfCost = order === 'ordered' ? longTest : it;
+
+  testOfCost(
+    'a backlog needs about as many claims beside leftovers, and beside a process without its handler',
+    async () => {
+      const alone = await costOfBacklog(options, async () => undefined);
+      const withLeftovers = await costOfBacklog(options, () => leave(1_000, options));
+      const withOther = await costOfBacklog(options, () =>
+        fixture.start([handlerOf(orderPaid, { name: 'other' })], { pollInterval: '1s' }),
+      );
+      expect(alone.claims).toBeGreaterThan(20);
+      for (const { claims, returned } of [withLeftovers, withOther]) {
+        expect(returned).toBe(0);
+        expect(claims).toBeLessThan(1.5 * alone.claims + 20);
+      }
+    },
+  );
 
   it('leftovers are reported once, and run when their handler is back, with no attempt used up', async () => {
     await leave(3, options);

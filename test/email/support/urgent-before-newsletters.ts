@@ -5,6 +5,7 @@ import { clockOf } from '../../support/handlers/jobs';
 import { useHandlers } from '../../support/handlers/handlers';
 import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
+import { longTest } from '../../support/long-run';
 import { until } from '../../support/until';
 import { readers } from './harness';
 import { reply, startRelay, smtp } from '../../support/servers/relay';
@@ -82,7 +83,7 @@ export function describeTurns(backlog: number): void {
       expect(await countPassing(relay.accepted)).toBeLessThanOrEqual(maxPassing);
     });
 
-    it('if it is requested while the newsletters are retried after an outage', async () => {
+    longTest('if it is requested while the newsletters are retried after an outage', async () => {
       const { app, relay } = await start({}, { retry: ['1h'] });
       relay.isDown = true;
       await announce(app);

@@ -16,6 +16,7 @@ import { received } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
 import { stopBackgroundPasses } from '../../support/background-passes';
 import { receipt } from '../../support/channels/email-kinds';
+import { longOnly } from '../../support/long-run';
 import { startPgBouncer, testWithPgBouncer } from '../../support/servers/pgbouncer';
 import { compileDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
@@ -43,9 +44,9 @@ async function start(providers: Type[], { imports = [], ...options }: TestOption
   return { ...app, ask, tester: app.module.get(DeliveriesTester) };
 }
 
-describe.each([
+describe.each<[string, TestOptions]>([
   ['without subscriptions', {}],
-  ['with subscriptions', subscribe],
+  ...longOnly<[string, TestOptions]>(['with subscriptions', subscribe]),
 ])('%s', (_, options) => {
   it('reacts once to each way in which an attempt ends a delivery', async () => {
     const ways: Record<string, [error: string, ...Parameters<typeof exporter>]> = {

@@ -8,7 +8,7 @@ import { until } from '../../support/until';
 import { rulesOfRelease, todaysRules } from '../../support/monitoring/promtool';
 import { bugs, orderArchived, orderShipped, stripeSecret } from './shop';
 import { fetchOnce, Stage } from './stage';
-import { isLongRun } from '../../support/long-run';
+import { isLongRun, longOnly } from '../../support/long-run';
 
 // Incidents with alerts last 14 minutes, in which the shop sells 24 orders. That is expensive, so independent incidents
 // share a test. The rules behind the lines have tables in test/operations/judging/situation/rules.
@@ -186,21 +186,21 @@ it('says that no worker runs, and doesn’t blame the customer', async () => {
   });
 });
 
-it.each([
-  ['at once', [3]],
-  ['minutes apart', [1, 1, 1]],
-])('on a quiet site, only notes three requests without a signature that come %s', async (_, counts) => {
-  for (const count of counts) {
-    for (let nth = 0; nth < count; nth += 1) {
-      await (await fetchOnce(`${stage.web}/hooks/stripe`, { method: 'POST', body: '{}' })).text();
+it.each<[string, number[]]>([['minutes apart', [1, 1, 1]], ...longOnly<[string, number[]]>(['at once', [3]])])(
+  'on a quiet site, only notes three requests without a signature that come %s',
+  async (_, counts) => {
+    for (const count of counts) {
+      for (let nth = 0; nth < count; nth += 1) {
+        await (await fetchOnce(`${stage.web}/hooks/stripe`, { method: 'POST', body: '{}' })).text();
+      }
+      await stage.catchUp();
+      await stage.advance(4);
     }
     await stage.catchUp();
-    await stage.advance(4);
-  }
-  await stage.catchUp();
-  await expectEverywhere({ lines: { note: [/no signature/] }, portal: nothingSent });
-  expect(await stage.get('metrics')).not.toMatch(/deliveries_sender_failing\{|harm="at_risk"/);
-});
+    await expectEverywhere({ lines: { note: [/no signature/] }, portal: nothingSent });
+    expect(await stage.get('metrics')).not.toMatch(/deliveries_sender_failing\{|harm="at_risk"/);
+  },
+);
 
 it('on a quiet site, warns of a wrong secret at one message in two hours', async () => {
   for (const secret of [stage.secret, 'whsec_rotated', 'whsec_rotated']) {

@@ -4,6 +4,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, write
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { scripts } from '../../../package.json';
+import { longOnly } from '../../support/long-run';
 
 const commit = 'git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -q -m change';
 const tarball = '.data/release/tiny-1.0.0.tgz';
@@ -50,12 +51,16 @@ it('leaves the very tarball that both kinds of tests have got, also if npm ignor
   expect(run(`tar -tzf ${tarball}`).stdout).toContain('package/build/index.js');
 });
 
-it.each([
+type Failure = [when: string, commands: Parameters<typeof commitProject>[0], reason: string];
+
+it.each<Failure>([
   ['the tarball lacks the build', { build: 'true', ci: 'false' }, 'lacks these files of the build:\nbuild/index.js'],
   ['CI fails', { ci: 'false' }, '".ci/run" failed'],
-  ['the long tests fail', { longTests: 'false' }, '"npm run test:long -- release" failed'],
   ['a file changes during the tests', { ci: 'touch late.ts' }, 'late.ts'],
-  ['the commit changes during the tests', { ci: `${commit} --allow-empty` }, 'another one is checked out now'],
+  ...longOnly<Failure>(
+    ['the long tests fail', { longTests: 'false' }, '"npm run test:long -- release" failed'],
+    ['the commit changes during the tests', { ci: `${commit} --allow-empty` }, 'another one is checked out now'],
+  ),
 ])('leaves no tarball if %s', (_, commands, reason) => {
   commitProject(commands);
 

@@ -1,5 +1,6 @@
 import { deliveryEvent, retry } from 'nest-deliveries';
 import { EmailHandler } from 'nest-deliveries/email';
+import { longTest } from '../../../support/long-run';
 import { startRelay, type TestRelay } from '../../../support/servers/relay';
 import { record } from '../../../support/fixture';
 import { answers, hooli, Partners, record as recordForPartner } from '../../support/partners';
@@ -83,7 +84,8 @@ it('takes a mistyped domain that the relay keeps deferring for no outage of its 
   await site.expectLines(outage, /^warning: .*email.handlers.* 2 deliveries are stuck/);
 });
 
-it('keeps a bug among mistyped addresses above the outage while it strikes', async () => {
+// CI has this rule in rules/refused-addresses.spec.ts.
+longTest('keeps a bug among mistyped addresses above the outage while it strikes', async () => {
   await deployBesideOutage({ maxAttempts: 1 });
   const mistyped = /^warning: reset has given up on 5 deliveries, mostly with 550/;
   const addresses = [unknownMailbox, unknownMailbox, unknownMailbox, 'ada@@example.com', 'no address'];

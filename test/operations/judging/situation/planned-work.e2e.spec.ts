@@ -94,9 +94,9 @@ describe('a long attempt', () => {
 });
 
 describe('a rate limit', () => {
-  it.each([
-    ['without keys', {}],
+  it.each<[string, object]>([
     ['with keys', { orderingKey: ownKey }],
+    ...longOnly<[string, object]>(['without keys', {}]),
   ])('is a note with its end until its worker stops, %s', async (_, options) => {
     // Two hours of work.
     await site.deploy([handler({ name: 'crm', perSecond: 1 / 60, lateAfter: '4h', ...options })]);
@@ -131,9 +131,9 @@ describe('globalConcurrency', () => {
     await slow.turn(0);
   }
 
-  it.each([
+  it.each<[string, number, object]>([
     ['many without keys', 40, {}],
-    ['a few with keys', 4, { orderingKey: ownKey }],
+    ...longOnly<[string, number, object]>(['a few with keys', 4, { orderingKey: ownKey }]),
   ])('is a note until the work is late, and then names the option, for %s', async (_, count, options) => {
     await queueUp(count, options);
     await site.skip(16);

@@ -1,6 +1,8 @@
+import type { Type } from '@nestjs/common';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesModule } from 'nest-deliveries';
 import { Doctor } from '../../../../libs/operations/src';
+import { firstInCi } from '../../../support/long-run';
 import { startRelay } from '../../../support/servers/relay';
 import { asApplication, subscribe } from '../../../support/handlers/named-applications';
 import { startApp, startDeliveriesApp, testPace } from '../../../support/deliveries-app';
@@ -63,10 +65,12 @@ it('names an email handler that was renamed', async () => {
   }
 });
 
-it.each([
-  ['has the code', [crm], {}],
-  ['relies on a subscription', [], subscribe],
-])('tells a stopped worker from a removed handler if the recorder %s', async (_, handlers, options) => {
+it.each(
+  firstInCi<[string, Type[], object]>([
+    ['has the code', [crm], {}],
+    ['relies on a subscription', [], subscribe],
+  ]),
+)('tells a stopped worker from a removed handler if the recorder %s', async (_, handlers, options) => {
   await (await startWorker([crm], options)).close();
   await site.deploy(handlers, { run: [] });
   await site.sell(5);

@@ -98,7 +98,8 @@ longTest('never blames the neighbour of a handler that crashes for every event',
   }
 });
 
-it('says when an import will be done, and raises no alert', async () => {
+// CI has this rule in rules/backlog-estimates.spec.ts, and real backlogs in backlog-estimates.e2e.spec.ts.
+longTest('says when an import will be done, and raises no alert', async () => {
   const slow = new Turnstile();
   await site.deploy([handler({ name: 'import', concurrency: 1 }, slow.enter)]);
   site.stalled = ['import'];
