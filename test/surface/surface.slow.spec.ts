@@ -10,7 +10,10 @@ let current: string;
 
 beforeAll(async () => {
   current = mkdtempSync(join(tmpdir(), 'nest-deliveries-surface-'));
-  const { code, stdout, stderr } = await runTs('test/surface/support/write-surface.ts', { args: ['--out', current] });
+  const { code, stdout, stderr } = await runTs('test/surface/support/write-surface.ts', {
+    args: ['--out', current],
+    env: { NODE_OPTIONS: '--max-semi-space-size=64' },
+  });
   if (code !== 0) throw new Error(`The surface can't be read:\n${stdout}${stderr}`);
 });
 
