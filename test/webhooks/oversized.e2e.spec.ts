@@ -1,3 +1,4 @@
+import { longOnly } from '../support/long-run';
 import { createTestDatabase } from '../support/test-database';
 import { runTs } from '../support/ts-child';
 import type { Refusal } from './support/oversized.child';
@@ -5,7 +6,7 @@ import type { Refusal } from './support/oversized.child';
 it('refuses ten times each limit in a heap of 256 MB without reading to its end, and the transaction commits', async () => {
   const database = await createTestDatabase();
   const { code, stdout, stderr } = await runTs('test/webhooks/support/oversized.child.ts', {
-    args: [database.url],
+    args: [database.url, ...longOnly('long')],
     env: { NODE_OPTIONS: '--max-old-space-size=256' },
   });
   await database.drop();

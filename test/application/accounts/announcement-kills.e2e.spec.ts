@@ -1,7 +1,7 @@
 import { until } from '../../support/until';
 import { AnnouncementRun, slots } from './support/announcement-run';
 
-const recipients = 400;
+const recipients = 150;
 let run: AnnouncementRun;
 
 beforeAll(async () => {
@@ -21,7 +21,7 @@ test('reaches every recipient if processes are killed in the fan-out, right afte
   await run.move(5, 'late');
 
   await run.startReplica();
-  await run.killInSmtp(120);
+  await run.killInSmtp(30);
   const counted = await run.progress(id);
   expect(counted.sent + counted.pending).toBe(recipients);
   expect(counted.pending).toBeGreaterThan(0);

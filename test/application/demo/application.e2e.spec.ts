@@ -8,6 +8,7 @@ import { startApplication } from '../../../src/application';
 import { readEnvironment } from '../../../src/configuration';
 import { post } from '../../../src/demo/api';
 import { createTestCa } from '../../support/certificates';
+import { isLongRun } from '../../support/long-run';
 import { startReceiver } from '../../support/partner-receiver';
 import { newSecrets } from '../../../src/secrets';
 import { addresses as pages } from '../../../src/start-page/start-page.controller';
@@ -92,7 +93,9 @@ class Served {
   }
 }
 
-describe('three replicas and the command migrate start on an empty database', () => {
+const replicaCount = isLongRun ? 3 : 2;
+
+describe(`${replicaCount} replicas and the command migrate start on an empty database`, () => {
   const replicas: Served[] = [];
   let database: TestDatabase;
 
@@ -106,11 +109,11 @@ describe('three replicas and the command migrate start on an empty database', ()
     const [own, libraries] = await Promise.all([holder(database), holder(database)]);
     await own.query('BEGIN; CREATE TABLE application_migrations ()');
     await libraries.query(`BEGIN; SELECT pg_advisory_xact_lock(${migrationsLock})`);
-    replicas.push(...Array.from({ length: 3 }, () => new Served(database.url)));
+    replicas.push(...Array.from({ length: replicaCount }, () => new Served(database.url)));
     const command = migrateInOwnProcess(database.url);
-    await waiting(database, 4);
+    await waiting(database, replicaCount + 1);
     await own.query('ROLLBACK');
-    await waiting(database, 4, migrationsLock);
+    await waiting(database, replicaCount + 1, migrationsLock);
     await libraries.query('ROLLBACK');
     expect(await command).toMatchObject({ code: 0, stderr: '' });
     await Promise.all(replicas.map((replica) => replica.address()));

@@ -2,13 +2,14 @@ import { once } from 'node:events';
 import { DeliveriesError } from 'nest-deliveries';
 import { handlerOf, orderPaid, orders, useHandlers } from '../../support/handlers/handlers';
 import { record } from '../../support/fixture';
-import { isLongRun } from '../../support/long-run';
+import { isLongRun, longOnly } from '../../support/long-run';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
 import { mostInASecond, noWorkers, priceWanted, tenant } from '../../support/handlers/jobs';
 
 const fixture = useHandlers();
 const seed = Number(process.env.TEST_SEED ?? 1);
+const replicaNumbers = [0, 1, ...longOnly(2)];
 jest.setTimeout(240_000);
 
 async function startReplica(nth: number) {
@@ -22,16 +23,17 @@ async function startReplica(nth: number) {
 
 const count = async (from: string) => (await fixture.database.query(`SELECT FROM ${from}`)).length;
 
-it('keeps to perSecond and to perSecondPerTenant over three processes', async () => {
+it(`keeps to perSecond and to perSecondPerTenant over ${replicaNumbers.length} processes`, async () => {
   const handlers = [handlerOf(orderPaid, { name: 'paced' }), handlerOf(priceWanted, { name: 'prices', tenant })];
   const app = await fixture.start(handlers, noWorkers);
-  const starts: number[][] = [[], [], []];
-  const replicas = await Promise.all([0, 1, 2].map(startReplica));
+  const orderCount = isLongRun ? 100 : 60;
+  const starts = replicaNumbers.map((): number[] => []);
+  const replicas = await Promise.all(replicaNumbers.map(startReplica));
   replicas.forEach(({ child }, nth) => child.on('message', (at: number) => starts[nth]!.push(at)));
-  await record(app, ...orders(100));
-  expect(await fixture.ended()).toMatchObject(Array(100).fill({ status: 'succeeded', attempts: 1 }));
-  await until('all starts are reported', () => starts.flat().length === 100);
-  expect(starts.map(({ length }) => length > 0)).toEqual([true, true, true]);
+  await record(app, ...orders(orderCount));
+  expect(await fixture.ended()).toMatchObject(Array(orderCount).fill({ status: 'succeeded', attempts: 1 }));
+  await until('all starts are reported', () => starts.flat().length === orderCount);
+  expect(starts.map(({ length }) => length > 0)).toEqual(replicaNumbers.map(() => true));
   expect(mostInASecond(starts.flat())).toBeLessThanOrEqual(21);
 
   const each = isLongRun ? 150 : 25;

@@ -1,12 +1,14 @@
 import { once } from 'node:events';
 import { deliveryEvent, DeliveryRecorder } from 'nest-deliveries';
-import { clientNames, openAsApplication } from '../../support/clients/clients';
+import { type ClientName, openAsApplication } from '../../support/clients/clients';
 import { startWith } from '../../support/clients/plain-app';
 import { grantsOf } from '../../support/documented-grants';
 import { useApp } from '../../support/fixture';
 import { handlerOf } from '../../support/handlers/handlers';
+import { firstInCi } from '../../support/long-run';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
+import { allClients, driverCount } from '../all-clients';
 
 const syncDue = deliveryEvent<{ key: string; at: string }>('sync_due');
 
@@ -16,6 +18,8 @@ afterEach(() => database.truncate('deliveries.event_schedules, deliveries.delive
 
 const storedKeys = async () =>
   (await database.query<{ key: string }>('SELECT key FROM deliveries.event_schedules')).map(({ key }) => key);
+
+const clientNames = firstInCi(allClients, driverCount).map(([name]) => name as ClientName);
 
 it.each(clientNames)('schedules, unschedules and records ticks in the transactions of %s', async (name) => {
   const client = fixture.keep(await openAsApplication(name, database.url, 3));

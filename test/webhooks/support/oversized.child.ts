@@ -24,6 +24,7 @@ export interface Refusal {
   readonly message: string;
 }
 
+const isLongRun = process.argv[3] === 'long';
 const [kib, mib] = [1_024, 1_024 * 1_024];
 const text = (length: number): string => 'x'.repeat(length);
 const list = <T>(length: number, each: (index: number) => T): T[] => Array.from({ length }, (_, index) => each(index));
@@ -51,6 +52,9 @@ const shapes: Record<string, (size: number) => unknown> = {
   properties: (size) => ({ ...entries(size / 16), last: tripwire }),
   'shared parts': () => [list(60, () => 0).reduce<unknown>((inner) => [inner, inner], 1), tripwire],
 };
+
+/** CI passes these only to the smaller limits. */
+const slowShapes = ['a Buffer', 'numbers', 'lines', 'properties'];
 
 @Injectable()
 @DeliveryChannel({ name: 'letters', maxAge: '1d' })
@@ -101,7 +105,9 @@ async function main(url: string): Promise<void> {
   const create = (more: object) => webhooks.of('shop').create({ url: 'https://shop.example/', ...more });
 
   for (const [shape, of] of Object.entries(shapes)) {
-    await pass(`data: ${shape}`, '1048576 bytes', () => publish({ data: of(10 * mib) }));
+    if (isLongRun || !slowShapes.includes(shape)) {
+      await pass(`data: ${shape}`, '1048576 bytes', () => publish({ data: of(10 * mib) }));
+    }
     await pass(`event: ${shape}`, '262144 bytes', () => record({ payload: of(2_560 * kib) }));
     await pass(`payload: ${shape}`, '262144 bytes', () => enqueue({ payload: of(2_560 * kib) }));
     await pass(`recipient: ${shape}`, '2048 bytes', () => enqueue({ recipient: of(20 * kib) }));
