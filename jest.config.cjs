@@ -41,17 +41,21 @@ const common = {
 };
 
 // A spec file's name decides its project: see test/README.md.
-const quick = { displayName: 'quick', testRegex: '(?<!\\.slow|\\.e2e|\\.long)\\.spec\\.ts$' };
+const quick = { displayName: 'quick', testRegex: '(?<!\\.slow|\\.e2e|\\.extended|\\.long)\\.spec\\.ts$' };
 const slow = { displayName: 'slow', testRegex: '\\.slow\\.spec\\.ts$' };
 // These take branches by chance, so they don't count for coverage.
 const e2e = { displayName: 'e2e', testRegex: '\\.e2e\\.spec\\.ts$', coveragePathIgnorePatterns: ['.'] };
+const extended = { ...e2e, displayName: 'extended', testRegex: '\\.extended\\.spec\\.ts$' };
 // scripts/test-long.mjs passes the specs of a group.
 const longSpecs = () => process.env.TEST_LONG_SPECS?.split(',') ?? findLongSpecs();
 const long = () => ({ displayName: 'long', testRegex: longSpecs().map((path) => `/${path}$`) });
 
 /** @type {import('jest').Config} */
 module.exports = {
-  projects: (process.env.TEST_LONG ? [long()] : [quick, slow, e2e]).map((project) => ({ ...common, ...project })),
+  projects: (process.env.TEST_LONG ? [long()] : [quick, slow, e2e, extended]).map((project) => ({
+    ...common,
+    ...project,
+  })),
   globalSetup: '<rootDir>/test/support/global-setup.ts',
   globalTeardown: '<rootDir>/test/support/global-teardown.ts',
   // Where a mistake loses a delivery, sends it twice or opens a network, tests take every branch, or a comment

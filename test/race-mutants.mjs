@@ -77,7 +77,7 @@ export const mutants = [
   {
     rule: 'latestOnly does not replace a running delivery',
     file: 'libs/queue/src/channels/order/latest-only.sql.ts',
-    test: 'test/handlers/jobs/several-processes.e2e.spec.ts',
+    test: 'test/handlers/jobs/several-processes.extended.spec.ts',
     changes: [["AND ${unleased('o')}", '']],
   },
   {
@@ -516,13 +516,13 @@ export const mutants = [
   {
     rule: 'Situation: leftover retries include the deliveries behind them',
     file: 'libs/operations/src/judging/situation/facts/leftover-retries.sql.ts',
-    test: 'test/operations/judging/situation/recovered-handlers.e2e.spec.ts',
+    test: 'test/operations/judging/situation/recovered-handlers.extended.spec.ts',
     changes: [[' + blocked.behind)', ')']],
   },
   {
     rule: 'Situation: the facts have receivers that have begun to fail',
     file: 'libs/operations/src/judging/situation/facts/facts.sql.ts',
-    test: 'test/operations/judging/situation/receivers.slow.spec.ts',
+    test: 'test/operations/judging/situation/receivers.extended.spec.ts',
     changes: [["r.failing_since > now() - interval '1 day'", 'false']],
   },
   {

@@ -65,6 +65,7 @@ const fileName = pack();
 const TEST_TARBALL = resolve(candidateFolder, fileName);
 requireEntryPoints(TEST_TARBALL);
 runPart('.ci/run', { TEST_TARBALL });
+runPart('npm run test:extended', { TEST_TARBALL });
 runPart('npm run test:long -- release', { TEST_TARBALL });
 
 if (requireCleanCommit() !== commit) {

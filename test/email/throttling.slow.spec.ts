@@ -8,7 +8,7 @@ import { until } from '../support/until';
 import { readers, statuses, useMail } from './support/harness';
 import { type RelayRules, reply, startRelay } from '../support/servers/relay';
 
-// The simulation tests how fast a throttled backlog goes: test/queue/simulation/throttling.e2e.spec.ts.
+// The simulation tests how fast a throttled backlog goes: test/queue/simulation/throttling.extended.spec.ts.
 
 const mail = useMail();
 

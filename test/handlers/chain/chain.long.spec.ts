@@ -2,7 +2,6 @@
 // Its five processes must recover within two leases, which they can't if other load tests take the cores.
 import { testChain } from './chain';
 
-testChain([1], 1);
 testChain([2, 3, 4], 2, { isAlone: true });
 
 describe('behind PgBouncer', () => {

@@ -32,10 +32,10 @@ const [closedAccounts, pastNumbers] = [[10, 11, 12], Array.from({ length: 60 }, 
 const faults = ['kill', 'freeze', 'silence', 'replace'] as const;
 /** The server's margin, and the time that the statements before the hang can take on a busy machine. In ms. */
 const lockSlack = 1_500;
-/** The pause between two payments of an account. */
-const paymentIntervalMs = 500;
+/** The pause between two payments of an account. CI has the same faults as the long run, but less traffic. */
+const paymentIntervalMs = process.env.TEST_LONG ? 500 : 2_000;
 /** The processes of the application that books payments. */
-const workerCount = 3;
+const workerCount = process.env.TEST_LONG ? 3 : 2;
 
 /** A message at a receiver. A repeat has the same id. */
 type Arrival = Payment & { readonly id: string };

@@ -4,7 +4,7 @@ import { deliveryEvent } from 'nest-deliveries';
 export const [handlerTimeout, lease] = [2_000, 8_000];
 
 /** In ms. Commits wake the workers, so polls mostly find expired leases, and are most of an idle process's cost. */
-export const pollInterval = 250;
+export const pollInterval = process.env.TEST_LONG ? 250 : 1_000;
 
 /** The payments of an account are numbered from 0. */
 export interface Payment {

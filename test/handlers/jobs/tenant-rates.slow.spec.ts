@@ -14,7 +14,7 @@ import {
 } from '../../support/handlers/jobs';
 import { until } from '../../support/until';
 
-// The simulation checks the rates in virtual time, and `several-processes.e2e.spec.ts` with real processes.
+// The simulation checks the rates in virtual time, and `several-processes.extended.spec.ts` with real processes.
 
 const fixture = useHandlers();
 const { database } = fixture;

@@ -1,4 +1,4 @@
-// types.slow.spec.ts compiles this file: a handler's decorator is an ordinary method decorator, and still checks its
+// types.extended.spec.ts compiles this file: a handler's decorator is an ordinary method decorator, and still checks its
 // method when it is applied directly.
 import { applyDecorators, SetMetadata } from '@nestjs/common';
 import { deliveryEvent, DeliveryHandler } from 'nest-deliveries';

@@ -1,4 +1,4 @@
-// types.slow.spec.ts compiles this file: the option `metrics` takes a registry of either Prometheus client.
+// types.extended.spec.ts compiles this file: the option `metrics` takes a registry of either Prometheus client.
 import * as successor from '@prometheus-io/client';
 import type { DeliveriesMetrics, MetricsOptions } from 'nest-deliveries';
 import { Counter, type OpenMetricsContentType, register, Registry } from 'prom-client';

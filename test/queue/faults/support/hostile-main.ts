@@ -1,4 +1,4 @@
-// An application whose channel, logger and type parsers misbehave. random-misbehaviour.e2e.spec.ts starts it.
+// An application whose channel, logger and type parsers misbehave. random-misbehaviour.extended.spec.ts starts it.
 import 'reflect-metadata';
 import { Logger, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';

@@ -1,4 +1,4 @@
-// These cases need attempts that end before the next scan, which takes gates. The others are in ../simulation/turns.e2e.spec.ts.
+// These cases need attempts that end before the next scan, which takes gates. The others are in ../simulation/turns.extended.spec.ts.
 import { type Delivery, DeliveryChannel, type DeliveryEvent, deliveryEvent, succeeded } from 'nest-deliveries';
 import { useHandlers } from '../../../support/handlers/handlers';
 import { record } from '../../../support/fixture';

@@ -22,7 +22,7 @@ beforeAll(async () => {
 
 afterEach(() => void jest.restoreAllMocks());
 
-// That they also use the whole rate is checked in virtual time, in queue/simulation/turns.e2e.spec.ts.
+// That they also use the whole rate is checked in virtual time, in queue/simulation/turns.extended.spec.ts.
 it.each([
   [10, 30],
   [1, 3],

@@ -10,7 +10,7 @@ import { gate, until } from '../../../support/until';
 import { type Customer, idsAt, SenderApp } from '../../../support/webhooks/sender-app';
 import { newKeyring } from '../../../support/webhooks/webhooks-app';
 
-// The simulation tests how fast a throttled backlog goes: test/queue/simulation/throttling.e2e.spec.ts.
+// The simulation tests how fast a throttled backlog goes: test/queue/simulation/throttling.extended.spec.ts.
 
 const slowDown = (seconds: number): Answer => ({ status: 429, headers: { 'retry-after': String(seconds) } });
 

@@ -10,7 +10,7 @@ import { grantsOf } from '../../../support/documented-grants';
 import { createTestDatabase, databaseUrl, type TestDatabase } from '../../../support/test-database';
 import { runTs } from '../../../support/ts-child';
 
-// tls.e2e.spec.ts has the faults of TLS and passwords.
+// tls.extended.spec.ts has the faults of TLS and passwords.
 
 let database: TestDatabase;
 let closing: (() => unknown)[];

@@ -28,7 +28,12 @@ function commitProject({ build = 'mkdir build && date > build/index.js', ci = 't
     private: true,
     files: ['build'],
     exports: { '.': { default: './build/index.js' }, './package.json': './package.json' },
-    scripts: { prepublishOnly: scripts.prepublishOnly, 'build:package': build, 'test:long': './long-tests' },
+    scripts: {
+      prepublishOnly: scripts.prepublishOnly,
+      'build:package': build,
+      'test:extended': 'true',
+      'test:long': './long-tests',
+    },
   };
   write('package.json', JSON.stringify(manifest));
   write('package-lock.json', JSON.stringify({ ...identity, lockfileVersion: 3, packages: { '': identity } }));
@@ -45,7 +50,9 @@ it('leaves the very tarball that both kinds of tests have got, also if npm ignor
   const { status, stdout } = check({ npm_config_ignore_scripts: 'true' });
 
   expect([status, stdout]).toEqual([0, expect.stringContaining(`The tested package is ./${tarball}`)]);
-  expect(stdout).toMatch(/\d s {2}\.ci\/run\n +\d+ s {2}npm run test:long -- release\n/);
+  expect(stdout).toMatch(
+    /\d s {2}\.ci\/run\n +\d+ s {2}npm run test:extended\n +\d+ s {2}npm run test:long -- release\n/,
+  );
   const bytesOf = (path: string) => readFileSync(join(folder, path));
   expect([bytesOf('.data/ci.tgz'), bytesOf('.data/release.tgz')]).toEqual([bytesOf(tarball), bytesOf(tarball)]);
   expect(run(`tar -tzf ${tarball}`).stdout).toContain('package/build/index.js');

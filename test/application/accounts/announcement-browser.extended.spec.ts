@@ -44,7 +44,7 @@ describeInBrowser('an announcement in the dashboard', () => {
     await page.setViewportSize({ width: 1280, height: 800 });
   }
 
-  // CI has stories and bulk cancels in test/admin, and announcements in announcements.slow.spec.ts.
+  // CI has stories and bulk cancels in test/admin, and announcements in announcements.extended.spec.ts.
   longTest('is followed in its story, and called off in its list', async () => {
     const accounts = Array.from({ length: recipients }, (_, n) => ({ handle: `r-${n}`, email: `r-${n}@example.com` }));
     for (let start = 0; start < recipients; start += 400) {

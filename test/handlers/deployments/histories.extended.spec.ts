@@ -11,7 +11,7 @@ it('the usual seeds have every kind of deployment', () => {
   expect(new Set(usualSeeds.flatMap((seed) => new History(seed).deployments))).toEqual(new Set(deployments));
 });
 
-// A history mixes the deployments that CI checks one by one in recipes.slow.spec.ts.
+// A history mixes the deployments that CI checks one by one in recipes.extended.spec.ts.
 const testHistory = process.env.TEST_SEED ? it : longTest;
 
 testHistory.each(process.env.TEST_SEED?.split(',').map(Number) ?? usualSeeds)(

@@ -1,0 +1,4 @@
+// @starts-first
+import { testChain } from './chain';
+
+testChain([1], 1);
