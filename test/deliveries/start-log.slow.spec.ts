@@ -77,6 +77,17 @@ it('says that a process with run: [] only records', async () => {
   expect(startLines()).toEqual([`Started with 1 handler (crm)${onlyRecords}`]);
 });
 
+it.each<[TestOptions, string]>([
+  [{ run: ['handlers'] }, '2 handlers (crm, ledger)'],
+  [{ run: ['email.handlers', 'warehouse'] }, '1 handler (email-queue) and 1 channel (warehouse)'],
+  [{ handlers: { byName: { crm: { concurrency: 0 } } } }, '2 handlers (email-queue, ledger) and 1 channel (warehouse)'],
+])('names only what a process with %j runs', async (options, names) => {
+  const providers = [handlerNamed('ledger'), handlerNamed('crm'), channelNamed('warehouse')];
+  await fixture.start(providers, { imports: queueImports(), ...options });
+
+  expect(startLines()).toEqual([`Started with ${names}`]);
+});
+
 const mounted = { imports: [RouterModule.register([{ path: 'internal', module: DeliveriesModule }])] };
 
 it.each<[string, TestOptions, Parameters<INestApplication['setGlobalPrefix']> | undefined]>([

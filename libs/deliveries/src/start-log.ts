@@ -26,8 +26,12 @@ class StartLog implements OnModuleInit {
   }
 
   private describe(): string {
-    const handlerNames = this.handlers.local.map(({ name }) => name);
-    const channelNames = this.channels.names().filter((name) => !hasHandlers(name));
+    // A process that sends names only what it runs. Any other process names what it records for.
+    const { handlers, channels } = this.reports.sends
+      ? this.reports.workload
+      : { handlers: this.handlers.local, channels: this.channels.names() };
+    const handlerNames = handlers.map(({ name }) => name);
+    const channelNames = channels.filter((name) => !hasHandlers(name));
     const parts = [...listOrCount('handler', handlerNames), ...listOrCount('channel', channelNames)];
     const onlyRecords = parts.length > 0 && !this.reports.sends;
     if (parts.length === 0) parts.push('no handlers or channels');

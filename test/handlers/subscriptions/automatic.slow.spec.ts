@@ -1,5 +1,5 @@
 // A handler of one application, and events of another, without the option `subscribe`.
-import type { Type } from '@nestjs/common';
+import { Logger, type Type } from '@nestjs/common';
 import { deliveryEvent, DeliveryDrainer, type DeliveryHandlerOptions } from 'nest-deliveries';
 import { settingsCard } from '../../../libs/admin/src/dashboard/pages/handler-settings';
 import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
@@ -155,6 +155,17 @@ describe('in production', () => {
     const byKey = (some: string[]) => some.toSorted((a, b) => (Number(a) % 20) - (Number(b) % 20));
     expect(byKey((await calls(261)).slice(1))).toEqual(byKey(ids));
     expect(fixture.log).toEqual([]);
+  });
+
+  it('the worker logs once that its handler waits to subscribe', async () => {
+    const log = jest.spyOn(Logger.prototype, 'log');
+    const waits = () => log.mock.calls.map(([line]) => String(line)).filter((line) => line.includes('waits to'));
+    const [worker, api] = [await deploy('worker', [crm]), await deploy('api')];
+    await report(api, worker);
+    expect(waits()).toEqual([]);
+    await record(api, paid('1'));
+    await report(api, worker, worker);
+    expect(waits()).toEqual([expect.stringMatching(/"crm" waits .*apps\/api.* 15 minutes .*subscribe: true/)]);
   });
 
   /** Starts both applications, lets the API record, and returns once the next report will subscribe. */

@@ -3,7 +3,7 @@ import { type BeforeApplicationShutdown, Injectable } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
 import { withTimeout } from '../../../../utils/src';
 import { ChannelRegistry } from '../registry/channel-registry';
-import { KnownHandlers } from '../registry/known-handlers';
+import { KnownHandlers, type StoredHandler } from '../registry/known-handlers';
 import { UnwantedEvents } from '../registry/unwanted-events';
 import { codeOf, isOutage } from '../../database/connections/connection-errors';
 import { OwnDatabase } from '../../database/connections/own-database';
@@ -18,11 +18,13 @@ import { WakeUps } from '../../database/wake-up/wake-ups';
 import { Admission } from './admission';
 import { DrainReports } from './drain-reports';
 import { LocalWork } from './local-work';
+import { quoteName } from './mismatch';
 import { MismatchWarnings } from './mismatch-warnings';
 import { RecordedTypes } from './recorded-types';
 import { ReportWaits } from './report-waits';
 import { type ProcessState, ReportWriter } from './report-writer';
 import { Retentions } from './retentions';
+import type { Workload } from './workloads';
 
 /** The time between two reports of a process in ms, unless `pollInterval` is longer. */
 const reportIntervalMs = 60_000;
@@ -95,6 +97,8 @@ export class ProcessReports implements BeforeApplicationShutdown {
   /** When the next report must be sent even without a poll, by `performance.now()`. */
   private overdueAt = Infinity;
   private readonly recorded = new RecordedTypes();
+  /** The names of the handlers whose wait for a subscription has been logged. */
+  private readonly loggedWaitingHandlers = new Set<string>();
   /** The end of the chain of reports, which the next report waits for. */
   private lastReport: Promise<Refusal> = Promise.resolve(undefined);
   /** How many reports have shared a poll's transaction. Every second one looks for mismatches. */
@@ -164,6 +168,11 @@ export class ProcessReports implements BeforeApplicationShutdown {
   /** Whether this process has workers, or has drained. */
   get sends(): boolean {
     return this.work.sentChannels().length > 0;
+  }
+
+  /** The channels that this process sends, and the handlers that it runs. */
+  get workload(): Workload {
+    return this.work.workload();
   }
 
   /**
@@ -372,9 +381,22 @@ export class ProcessReports implements BeforeApplicationShutdown {
     this.handlers.updateStored(row.stored);
     this.scheduledTypes = Object.keys(row.event_ticks ?? {});
     const { passive } = this.queue.options;
+    if (!passive) this.logWaitingHandlers(row.stored);
     // After a failure, the report skips the comparison, in case that read was the cause.
     if (!findsMismatches || !row.may_read || this.isFailing || this.loop.isStopped || passive) return;
     await this.warnings.compare(run, { isStart, isUpdate });
+  }
+
+  /** Logs once for each handler of this process that it waits for its automatic subscription. */
+  private logWaitingHandlers(stored: readonly StoredHandler[]): void {
+    for (const { channel, name, subscribed, settings, recorded_by: recorder } of stored) {
+      const isWaiting = recorder && !subscribed && settings.subscribe === 'automatic' && settings.isProduction;
+      if (!isWaiting || !this.handlers.mayRun(channel, name) || this.loggedWaitingHandlers.has(name)) continue;
+      this.loggedWaitingHandlers.add(name);
+      this.logger.log(
+        `Handler ${quoteName(name)} waits to subscribe to the events of ${quoteName(recorder)}. In production, it gets them 15 minutes after its first start at the earliest. To subscribe at the start, set handlers: { subscribe: true }.`,
+      );
+    }
   }
 
   /** Logs that a report has failed: as a warning if subscriptions depend on it, otherwise at level `debug`. */

@@ -95,6 +95,8 @@ export interface StoredHandler {
   readonly application: string;
   /** All applications that have ever had the handler. Their events don't make it subscribe. */
   readonly applications: readonly string[];
+  /** The application whose events have caused an automatic subscription, or the wait for one. */
+  readonly recorded_by?: string | null;
   /** Set while the handler is getting the events that it missed before its automatic subscription. */
   readonly backfill?: object | null;
   readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
