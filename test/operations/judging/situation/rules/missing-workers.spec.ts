@@ -29,12 +29,22 @@ it.each<Row>([
 });
 
 it.each<[RunnerFacts['state'], RegExp]>([
-  ['stopped', /wait\. Its last worker, shop on host1, was shut down\. Start it again\.$/],
+  ['stopped', /wait\. Its last worker, shop on host1, was shut down\. Start it again\./],
   ['silent', /was killed, hangs or has lost the database/],
   ['drained', /has not drained for an hour/],
   ['replaced', /Newer processes of shop lack it\. If it was removed or renamed/],
 ])('gives advice for a handler whose last worker is %s', (state, advice) => {
   expect(line({ ...abandoned(), runners: [{ ...ofCrm, application: 'shop', host: 'host1', state }] })).toMatch(advice);
+});
+
+it.each(['stopped', 'silent'] as const)('names the channel that the option run of a %s worker needs', (state) => {
+  const ofEmails = { channel: 'email.handlers', handler: 'email-queue' };
+  const facts = {
+    channels: [{ ...channels[0]!, channel: ofEmails.channel }],
+    waiting: [waiting({ ...ofEmails, isActive: false })],
+    runners: [{ ...ofEmails, application: 'shop', host: 'host1', state }],
+  };
+  expect(line(facts)).toContain('If it has already restarted, check that its option run includes email.handlers,');
 });
 
 it.each<[Mismatch['kind'], string]>([

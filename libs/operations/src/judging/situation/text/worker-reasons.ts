@@ -56,11 +56,13 @@ export const stoppedWorkersAdvice = (isForHandlers: boolean): string =>
  */
 export function runnerAdvice(runner: RunnerFacts | undefined, missing: Mismatch | undefined): string {
   if (!runner) return missing?.action ?? stoppedWorkersAdvice(true);
-  const { application, host, state } = runner;
+  const { application, channel, host, state } = runner;
   const worker = `Its last worker, ${application} on ${host},`;
-  if (state === 'stopped') return `${worker} was shut down. Start it again.`;
+  // A worker that has restarted without running the handler looks like another process of its application.
+  const ifRestarted = `If it has already restarted, check that its option run includes ${channel}, and that workers and handlers.byName allow the handler.`;
+  if (state === 'stopped') return `${worker} was shut down. Start it again. ${ifRestarted}`;
   if (state === 'silent') {
-    return `${worker} was killed, hangs or has lost the database. Look at its log, and start it again.`;
+    return `${worker} was killed, hangs or has lost the database. Look at its log, and start it again. ${ifRestarted}`;
   }
   if (state === 'drained') return `${worker} has not drained for an hour. Check its schedule.`;
   return `Newer processes of ${application} lack it. ${missing?.action ?? missingHandlerAdvice}`;
