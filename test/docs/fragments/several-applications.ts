@@ -12,7 +12,7 @@ export class SearchIndex {
 }
 
 @Module({
-  imports: [DeliveriesModule.forRoot({ connection: process.env.DATABASE_URL })],
+  imports: [DeliveriesModule.forRoot({ connection: process.env.DATABASE_URL, handlers: { subscribe: true } })],
   providers: [SearchIndex],
 })
 export class WorkerModule {}
