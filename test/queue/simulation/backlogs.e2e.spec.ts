@@ -124,6 +124,14 @@ longTest('eight replicas return claims in at most a tenth of their statements', 
   expect(countStatements(report, /give_back/)).toBeLessThanOrEqual(countStatements(report, /claim/) / 10);
 });
 
+it('a worker whose claims take most of the time that they may wait stops claiming ahead', async () => {
+  const report = await playWith([backlog(600, { takesMs: 80 })], { latencyMs: 22 });
+
+  // It learns that from its first scans.
+  expect(countStatements(report, /_ahead/)).toBeLessThanOrEqual(10);
+  expect(report.lanes.crm).toMatchObject({ ended: 600, attempts: 600 });
+});
+
 describe('a crash', () => {
   const steps = [{ atMs: 150, action: 'crash' } as const];
   const neverBegan = (report: Report): Start[] => firstStarts(report).filter(({ atMs }) => atMs > 14_000);

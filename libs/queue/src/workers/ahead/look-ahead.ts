@@ -10,11 +10,16 @@ import { hasCapacity, memberKeyForClaim } from '../fairness/fair-share-allocator
 import type { SoloGate } from '../limits/solo-gate';
 import { type Backlog, Backlogs, maxBacklogs } from './backlogs';
 import { handlersThatMayWait, mayWait } from './eligibility';
-import { Pace } from './pace';
+import { latestWeight, Pace } from './pace';
 import { queueName, queueOf, scanPathOf, WaitingRoom } from './waiting-room';
 
 /** How many handlers and tenants have their pace remembered. */
 const maxPaces = 1_000;
+/**
+ * If ordinary scans take longer than this on average, nothing is claimed ahead. Many claims would arrive too late to
+ * start, and each return makes all processes scan from the beginning.
+ */
+const maxMeanScanMs = 30;
 
 /** What a scan needs in order to claim ahead. */
 export interface AheadScan {
@@ -50,6 +55,8 @@ export class LookAhead {
   private readonly cursors = { lane: new ScanCursor(), ordered: new ScanCursor() };
   /** When an attempt last ended in a way that may have paused the channel, by `performance.now()`. */
   private mayHavePausedAt = -Infinity;
+  /** The moving average of the time that ordinary scans take to return their claims. */
+  private meanScanMs = 0;
 
   constructor(
     private readonly channel: Channel,
@@ -83,6 +90,12 @@ export class LookAhead {
   /** Whether other claims of this claim's handler and tenant wait for a slot. */
   hasClaimsBeside(claim: Claim): boolean {
     return this.room.count(queueOf(claim)) > 0;
+  }
+
+  /** Notes how long an ordinary scan has taken, and which backlogs it has left. */
+  recordScan(path: ScanPath, { claims: [first], visits }: ScanResult): void {
+    if (first) this.meanScanMs += latestWeight * (performance.now() - first.askedAt - this.meanScanMs);
+    this.backlogs.update(path, visits);
   }
 
   /** Counts an attempt that has ended for the pace of its handler and tenant. */
@@ -217,6 +230,7 @@ export class LookAhead {
   }
 
   private allowance({ queue, group }: Backlog): number {
-    return this.parts.isInSlowStart(group) ? 0 : (this.paces.get(queue)?.allowance ?? 0);
+    if (this.meanScanMs > maxMeanScanMs || this.parts.isInSlowStart(group)) return 0;
+    return this.paces.get(queue)?.allowance ?? 0;
   }
 }

@@ -8,8 +8,8 @@ const maxWaitingClaims = 200;
 const maxWaitingBytes = 2_000_000;
 /** Attempts that take this long on average get no claims ahead, because a claim costs them hardly any time. */
 const longAttemptMs = 200;
-/** The weight of the latest attempt in the mean duration. */
-const latestWeight = 1 / 8;
+/** The weight of the latest duration in a moving average. */
+export const latestWeight = 1 / 8;
 /** The bounds of the backoff after returned claims. It doubles while returns follow each other. */
 const backoffMs = { first: 200, max: 10_000 };
 

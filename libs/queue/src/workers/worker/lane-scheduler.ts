@@ -203,7 +203,7 @@ export class LaneScheduler {
     }
 
     const limits = this.lazyLimits(path);
-    this.ahead.backlogs.update(path, visits);
+    this.ahead.recordScan(path, scanned);
     this.planNextRound(path, scanned, this.capacityReleases > releasesBefore, limits);
     this.updateOverflows(path, visits, limits);
     this.updateSlowLaneQueue(path, scanned, limits);
