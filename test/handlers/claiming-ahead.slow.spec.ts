@@ -6,9 +6,12 @@ import { grantsOf } from '../support/documented-grants';
 import { record } from '../support/fixture';
 import { handlerOf, orderPaid, orders, useHandlers } from '../support/handlers/handlers';
 import { gate, until } from '../support/until';
+import { slowDownClock } from '../support/waits';
 
 const fixture = useHandlers();
 const { database } = fixture;
+// Workers claim ahead only if scans and attempts are quick.
+beforeEach(slowDownClock);
 afterEach(() => jest.restoreAllMocks());
 
 const count = async (condition: string): Promise<number> =>
@@ -48,7 +51,10 @@ it.each([
 
 it('claims nothing ahead for a handler with maxAttempts', async () => {
   const { all } = watchStatements();
-  await record(await fixture.start([handlerOf(orderPaid, { name: 'crm', maxAttempts: 3 })]), ...orders(100));
+  await record(
+    await fixture.start([handlerOf(orderPaid, { name: 'crm', concurrency: 4, maxAttempts: 3 })]),
+    ...orders(100),
+  );
   await fixture.ended();
 
   expect(await count(`status = 'succeeded'`)).toBe(100);
@@ -56,7 +62,7 @@ it('claims nothing ahead for a handler with maxAttempts', async () => {
 });
 
 it('clears a backlog with a role that may not check for pauses', async () => {
-  const handlers = [handlerOf(orderPaid, { name: 'crm' })];
+  const handlers = [handlerOf(orderPaid, { name: 'crm', concurrency: 4 })];
   await record(await fixture.start(handlers, { workers: 0 }), ...orders(100));
   const url = new URL(database.url);
   const role = (url.username = url.password = `worker_${randomUUID().slice(0, 8)}`);

@@ -81,6 +81,13 @@ export function controlSendTimeout(): () => Promise<void> {
   };
 }
 
+/** Lets `performance.now()` run 20 times slower until the mocks are restored, so that a busy machine seems quick. */
+export function slowDownClock(): void {
+  const realNow = performance.now.bind(performance);
+  const beganAt = realNow();
+  jest.spyOn(performance, 'now').mockImplementation(() => beganAt + (realNow() - beganAt) / 20);
+}
+
 /** Lets timers and `performance.now()` stand still until the test advances them. Sockets go on. */
 export function stopClock(): void {
   jest.useFakeTimers({ doNotFake: ['Date', 'hrtime', 'nextTick', 'queueMicrotask', 'setImmediate', 'clearImmediate'] });

@@ -2,16 +2,21 @@
 import { reset, useQueue } from '../../support/channels/email-queue';
 import { watchStatements } from '../../support/database/statements';
 import { until } from '../../support/until';
+import { slowDownClock } from '../../support/waits';
 
 const fixture = useQueue();
 const { database } = fixture;
 const sharedApp = fixture.shareApp({ workers: 1, concurrency: 1 });
 const subjects = Array.from({ length: 60 }, (_, n) => `Letter ${n}`);
 
+afterEach(() => jest.restoreAllMocks());
+
 async function queueBacklog({ emails, operations }: ReturnType<typeof sharedApp>): Promise<void> {
   const [target, by] = [{ channel: 'email.handlers' }, { actor: 'grace' }];
   await operations.pause(target, by);
   await Promise.all(subjects.map((subject) => emails.sendMail({ ...reset, subject })));
+  // Workers claim ahead only if scans and attempts are quick.
+  slowDownClock();
   await operations.resume(target, by);
 }
 

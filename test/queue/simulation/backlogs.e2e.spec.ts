@@ -95,7 +95,9 @@ it('a receiver that asks for a pause stops the waiting claims, and then gets a s
   const { starts } = await playWith([backlog(250, { quota })]);
 
   expect(starts.filter(({ atMs }) => atMs < 1_000).length).toBeLessThanOrEqual(150 + 20);
-  expect(starts.filter(({ atMs }) => atMs > 8_000 && atMs < 9_500)).toHaveLength(5);
+  // The probe of the next hold follows a second later.
+  const resumedAtMs = starts.find(({ atMs }) => atMs > 8_000)!.atMs;
+  expect(starts.filter(({ atMs }) => atMs > 8_000 && atMs < resumedAtMs + 500)).toHaveLength(5);
 });
 
 it('a shutdown returns the waiting claims, so that none waits for its lease', async () => {
@@ -108,7 +110,7 @@ it('a shutdown returns the waiting claims, so that none waits for its lease', as
 
 it('when short jobs turn slow, an idle process gets the waiting ones at once', async () => {
   const bursts = [
-    { atMs: 0, count: 300 },
+    { atMs: 0, count: 600 },
     { atMs: 10, count: 40, takesMs: 5_000, account: 'slow' },
   ];
   // Each worker has 20 slots, so all slow jobs only start if neither keeps more than that.
@@ -130,6 +132,14 @@ it('a worker whose claims take most of the time that they may wait stops claimin
   // It learns that from its first scans.
   expect(countStatements(report, /_ahead/)).toBeLessThanOrEqual(10);
   expect(report.lanes.crm).toMatchObject({ ended: 600, attempts: 600 });
+});
+
+it('a brief overflow is not claimed ahead', async () => {
+  const lane = backlog(0, { takesMs: 60, varies: false, jobsPerSecond: 200 });
+  const report = await playWith([lane], { webServers: 0, slots: 20, durationMs: 2_000 });
+
+  expect(countStatements(report, /claim_lanes/)).toBeGreaterThan(0);
+  expect(countStatements(report, /_ahead/)).toBe(0);
 });
 
 describe('a crash', () => {

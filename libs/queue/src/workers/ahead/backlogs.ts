@@ -18,6 +18,8 @@ export interface Backlog extends Pick<Visit, 'group' | 'member' | 'isFull'> {
   readonly queue: string;
   /** When a scan last saw it, by `performance.now()`. */
   readonly seenAt: number;
+  /** How many scans in a row have left deliveries in it. */
+  readonly scans: number;
 }
 
 /** The backlogs that the recent scans of a channel have left in the table. */
@@ -48,14 +50,18 @@ export class Backlogs {
       const queue = queueName(path, member);
       // A scan that leaves a full group hasn't seen its later members, so this backlog stands for them too.
       const hidesOthers = isFull && nextMember !== null;
-      if (hasMore) this.byQueue.set(queue, { path, queue, group, member, isFull: hidesOthers, seenAt });
+      const scans = (this.byQueue.get(queue)?.scans ?? 0) + 1;
+      if (hasMore) this.byQueue.set(queue, { path, queue, group, member, isFull: hidesOthers, seenAt, scans });
       else this.byQueue.delete(queue);
     }
     if (this.byQueue.size === maxBacklogs) this.wereTooManyAt = seenAt;
   }
 
-  /** Forgets the backlogs of a path, when a scan has seen all of it. */
-  clear(path: ScanPath): void {
-    for (const backlog of this.byQueue.values()) if (backlog.path === path) this.byQueue.delete(backlog.queue);
+  /** Forgets the backlogs of a path, when a scan has seen all of it, except those of the visited members. */
+  clear(path: ScanPath, visits: readonly Visit[] = []): void {
+    const visited = new Set(visits.map(({ member }) => member));
+    for (const { path: itsPath, member, queue } of this.byQueue.values()) {
+      if (itsPath === path && !visited.has(member)) this.byQueue.delete(queue);
+    }
   }
 }

@@ -11,7 +11,7 @@ import type { SoloGate } from '../limits/solo-gate';
 import { type Backlog, Backlogs, maxBacklogs } from './backlogs';
 import { handlersThatMayWait, mayWait } from './eligibility';
 import { latestWeight, Pace } from './pace';
-import { queueName, queueOf, scanPathOf, WaitingRoom } from './waiting-room';
+import { maxWaitMs, queueName, queueOf, scanPathOf, WaitingRoom } from './waiting-room';
 
 /** How many handlers and tenants have their pace remembered. */
 const maxPaces = 1_000;
@@ -20,6 +20,11 @@ const maxPaces = 1_000;
  * start, and each return makes all processes scan from the beginning.
  */
 const maxMeanScanMs = 30;
+/**
+ * How many scans in a row must have left a backlog before it is claimed ahead. A brief overflow ends by itself, and
+ * would only pay for planning a further statement.
+ */
+const minScansOfBacklog = 8;
 
 /** What a scan needs in order to claim ahead. */
 export interface AheadScan {
@@ -94,8 +99,11 @@ export class LookAhead {
 
   /** Notes how long an ordinary scan has taken, and which backlogs it has left. */
   recordScan(path: ScanPath, { claims: [first], visits }: ScanResult): void {
-    if (first) this.meanScanMs += latestWeight * (performance.now() - first.askedAt - this.meanScanMs);
     this.backlogs.update(path, visits);
+    if (!first) return;
+    // One stall, such as planning the statement on a new connection, must not outweigh the other scans.
+    const durationMs = Math.min(performance.now() - first.askedAt, maxWaitMs);
+    this.meanScanMs += latestWeight * (durationMs - this.meanScanMs);
   }
 
   /** Counts an attempt that has ended for the pace of its handler and tenant. */
@@ -186,7 +194,7 @@ export class LookAhead {
     for (const { group } of visits) cursor.restartGroup(group);
     const beganAmongKeys = ({ member, nextKey }: Visit): boolean => start.keys.has(member) && nextKey !== null;
     const fullVisits = visits.map((visit) => (beganAmongKeys(visit) ? { ...visit, hasMore: true } : visit));
-    this.backlogs.clear(path);
+    this.backlogs.clear(path, fullVisits);
     this.backlogs.update(path, fullVisits);
     return fullVisits;
   }
@@ -229,8 +237,8 @@ export class LookAhead {
     if (!mayAllWait) this.room.returnIf((first) => queueOf(first) === queue);
   }
 
-  private allowance({ queue, group }: Backlog): number {
-    if (this.meanScanMs > maxMeanScanMs || this.parts.isInSlowStart(group)) return 0;
+  private allowance({ queue, group, scans }: Backlog): number {
+    if (scans < minScansOfBacklog || this.meanScanMs > maxMeanScanMs || this.parts.isInSlowStart(group)) return 0;
     return this.paces.get(queue)?.allowance ?? 0;
   }
 }

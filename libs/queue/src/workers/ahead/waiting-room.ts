@@ -3,7 +3,7 @@ import { pauseCheckValidityMs } from '../../recording/lease/times';
 import type { GateHolder, SoloGate } from '../limits/solo-gate';
 
 /** How long after its statement was sent a claim may still start. A pause waits as long before it commits. */
-const maxWaitMs = pauseCheckValidityMs;
+export const maxWaitMs = pauseCheckValidityMs;
 
 /** Names the queue of one member (a handler and tenant) on one claim path. */
 export const queueName = (path: ScanPath, member: string): string => `${path} ${member}`;
