@@ -134,7 +134,7 @@ export function testEveryBroker(bus: Bus, fixture: BrokerFixture, server: () => 
     await until('the connection is closed', () => up.connections() === 0);
   });
 
-  // The queue keeps this order, whatever the broker.
+  // The queue keeps this order for every broker, so CI tests only one.
   const testOfOrder = bus.name === 'nats' ? test : longTest;
 
   testOfOrder(
