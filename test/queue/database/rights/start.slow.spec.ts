@@ -101,6 +101,13 @@ it('a start names all that its handlers lack, also of functions', async () => {
   await start([crm]);
 });
 
+it('a start with a schedule is refused if it could not number its ticks', async () => {
+  await database.query(`REVOKE EXECUTE ON FUNCTION deliveries.next_incoming_ordinal FROM PUBLIC, ${role()}`);
+  fixture.onCleanup(() => database.query('GRANT EXECUTE ON FUNCTION deliveries.next_incoming_ordinal TO PUBLIC'));
+  const nightly = handlerOf(scheduled('0 3 * * *', { timeZone: 'UTC' }), { name: 'nightly' });
+  expect(await start([nightly]).then(() => [], grantsIn)).toEqual([expect.stringContaining('next_incoming_ordinal')]);
+});
+
 it('a start that sends webhooks is refused if it could not ask who subscribes to their failures', async () => {
   await database.query(`REVOKE EXECUTE ON FUNCTION deliveries.has_subscribers FROM PUBLIC, ${role()}`);
   fixture.onCleanup(() => database.query('GRANT EXECUTE ON FUNCTION deliveries.has_subscribers TO PUBLIC'));

@@ -70,7 +70,8 @@ function handlerRights(handler: LocalHandler, subscribe: boolean | undefined): R
   if (globalConcurrency) rights.push({ tables: {}, functions: ['take_seat'] });
   // The ticker reads and advances the schedule (cursors.sql.ts), and inserts its ticks (`recordTicksSql`).
   if (recordsTicks) {
-    rights.push({ tables: recordingTables, functions: ['mark_schedules', 'save_schedules', 'stored_schedules'] });
+    const functions = ['mark_schedules', 'next_incoming_ordinal', 'save_schedules', 'stored_schedules'];
+    rights.push({ tables: recordingTables, functions });
   }
   // Workers record these events with their causes and incoming deliveries (recording/reactions), and prepare those
   // deliveries under the handler's lock (`lockHandlerSql`).
