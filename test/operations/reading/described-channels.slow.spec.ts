@@ -148,6 +148,14 @@ it('purges the deliveries of handlers by their recipient', async () => {
   );
 });
 
+it('advises a command’s user only to migrate tables that exist, because a start may be refused on them', async () => {
+  await database.query(
+    'DELETE FROM deliveries.schema_migrations WHERE version = (SELECT max(version) FROM deliveries.schema_migrations)',
+  );
+  const { stdout } = await command('doctor');
+  expect(stdout).toMatch(/is at version \d+ of \d+\. Run "npx nest-deliveries migrate"\./);
+});
+
 it('doesn’t advise doctor’s users to set the default of migrate', async () => {
   await database.query('DROP SCHEMA deliveries CASCADE');
   const { stdout } = await command('doctor');

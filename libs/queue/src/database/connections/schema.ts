@@ -132,12 +132,17 @@ export class QueueSchema {
     const found = applied === undefined ? 'has no tables of nest-deliveries' : `is at version ${applied} of ${needed}`;
     const isOld = await this.database.read((run) => needsFirstUpgrade(run, this.name));
     const reason = isOld ? ', and has the tables of release 0.1.0. Stop all processes of that release first' : '';
-    const atStartup = this.isCommand
-      ? 'Start the application, which by default creates and updates the tables unless NODE_ENV is production'
-      : 'Set the option migrate: true to create and update the tables at startup';
-    throw new SchemaBehindError(
-      `Schema "${this.name}" ${found}${reason}. ${atStartup}, or run "npx nest-deliveries migrate".`,
-    );
+    throw new SchemaBehindError(`Schema "${this.name}" ${found}${reason}. ${this.migrationAdvice(applied)}.`);
+  }
+
+  private migrationAdvice(applied: number | undefined): string {
+    const command = '"npx nest-deliveries migrate"';
+    if (!this.isCommand) {
+      return `Set the option migrate: true to create and update the tables at startup, or run ${command}`;
+    }
+    // An application in development is refused on tables that count as production's, so it may not update them.
+    if (applied !== undefined) return `Run ${command}`;
+    return `Start the application, which by default creates and updates the tables unless NODE_ENV is production, or run ${command}`;
   }
 
   /** Checks that the tables of a later release still allow this one, as they do for a rollback to the previous one. */
