@@ -12,13 +12,15 @@ let sender: SenderApp;
 
 /** Every text of the last release with all its placeholders, as a complete translation has them. */
 const { english: releasedTexts } = require(join(checkout(lastRelease), 'libs/webhook-portal/src/texts/english'));
+// The changelog says to remove this one.
+const { spanHint: _, ...keptTexts } = releasedTexts;
 const marked = (text: unknown): unknown =>
   typeof text === 'string'
     ? `«${text}»`
     : Object.fromEntries(Object.entries(text as object).map(([name, each]) => [name, marked(each)]));
 
 const texts = {
-  nl: marked(releasedTexts) as object,
+  nl: marked(keptTexts) as object,
   de: german,
   ar: arabic,
   zh: { endpoints: '端点' },
@@ -123,5 +125,9 @@ it('refuses a name that is no language, and a misspelled text', async () => {
   );
   await expect(startWithPortal(database.url, { portal: { texts: { de: { serach: '' } as never } } })).rejects.toThrow(
     'has the unknown text serach',
+  );
+  const outdated = { spanHint: 'Die Zeiten gelten für den Fehler.', resendNow: { other: 'Nachsenden' } } as never;
+  await expect(startWithPortal(database.url, { portal: { texts: { de: outdated } } })).rejects.toThrow(
+    'has the unknown texts spanHint, resendNow',
   );
 });

@@ -33,5 +33,5 @@ export function findStrayBrace(texts: PortalTranslation): string | undefined {
     Object.values(typeof text === 'string' ? [text] : text).some((form: string) =>
       /[{}]/.test(form.replaceAll(/\{\w+\}/g, '')),
     );
-  return Object.entries(texts).find(([name, text]) => Object.hasOwn(english, name) && hasStrayBrace(text))?.[0];
+  return Object.entries(texts).find(([, text]) => hasStrayBrace(text))?.[0];
 }

@@ -9,25 +9,10 @@ export type PhraseName = keyof English;
 /** A text for each plural category of the language, such as `one`, `few` and `other`. */
 export type PluralTexts = Readonly<Partial<Record<Intl.LDMLPluralRule, string>> & { other: string }>;
 
-/** The keys of texts that no page shows any more. Applications have translated them, so they are accepted and ignored. */
-const retiredNames = [
-  'chooseSpan',
-  'count',
-  'day',
-  'nothingFailed',
-  'resendFailed',
-  'resending',
-  'resendNow',
-  'resendOver',
-  'resendQueued',
-  'resendStopped',
-  'spanHint',
-] as const;
-
 /** The texts of one language. Missing ones stay English. */
 export type PortalTranslation = {
   readonly [Name in PhraseName]?: English[Name] extends string ? string : PluralTexts;
-} & { readonly [Name in (typeof retiredNames)[number]]?: string | PluralTexts };
+};
 
 /** The language of a visitor's pages. */
 export interface Language {
@@ -104,9 +89,11 @@ export function createPhrases({ texts, locale, direction }: Language): Phrases {
 
 /** Checks a translation, and returns its first problem, such as `has the unknown value {cuont} in accepted`. */
 export function findTranslationProblem(texts: PortalTranslation): string | undefined {
+  const unknownNames = Object.keys(texts).filter((name) => !Object.hasOwn(english, name));
+  if (unknownNames.length > 0) {
+    return `has the unknown ${unknownNames.length === 1 ? 'text' : 'texts'} ${unknownNames.join(', ')}`;
+  }
   for (const [name, text] of Object.entries(texts)) {
-    if (retiredNames.some((retired) => retired === name)) continue;
-    if (!Object.hasOwn(english, name)) return `has the unknown text ${name}`;
     const original: string | PluralTexts = english[name as PhraseName];
     const isPlural = typeof original !== 'string';
     if (isPlural ? typeof Object(text).other !== 'string' : typeof text !== 'string') {
