@@ -99,7 +99,7 @@ Rows without a range have a single round.
 
 One process with TypeORM stores orders, each in a transaction with an email or a job, and also works on them. Each round trip to PostgreSQL takes 2 ms longer,
 and every queue runs 20 at once. The call is the time in \`sendMail\` or \`record\`. The delay runs from that call until the relay has the email, or the job starts.
-A backlog of 400 is measured from its commit.${loadWarning(result)}
+A backlog has 400 deliveries, or 2,000 of the shortest jobs, and is measured from its commit.${loadWarning(result)}
 
 ${comparison('Emails of 30 kB', realWorkQueues, realWorkRows('emails'), result)}
 
@@ -132,7 +132,7 @@ Prisma hides its connection, so a further statement confirms each commit. A sepa
 
 ## A backlog of empty jobs
 
-The jobs are already stored. This package claims only what its free slots can start, so the rest stays available to other processes. The tuned graphile-worker locks 500 jobs ahead, regardless of its slots.
+The jobs are already stored. This package claims only what its slots will start within 50 ms, so the rest stays available to other processes. The tuned graphile-worker locks 500 jobs ahead, regardless of its slots.
 
 With [\`batchSize\`](../../docs/handlers/order-and-limits.md#batches), one call of a handler gets many jobs. The first column is a handler with default options. The time ends when the last outcome is stored.
 
