@@ -18,7 +18,7 @@ export interface Backlog extends Pick<Visit, 'group' | 'member' | 'isFull'> {
   readonly queue: string;
   /** When a scan last saw it, by `performance.now()`. */
   readonly seenAt: number;
-  /** How many scans in a row have left deliveries in it. */
+  /** How many scans in a row have left deliveries of its handler. With many tenants, a scan visits only a few. */
   readonly scans: number;
 }
 
@@ -46,11 +46,12 @@ export class Backlogs {
   /** Notes what a scan has left in the members that it has visited. */
   update(path: ScanPath, visits: readonly Visit[]): void {
     const seenAt = performance.now();
+    const earlierScans = this.scansByHandler(path);
     for (const { group, member, hasMore, isFull, nextMember } of visits) {
       const queue = queueName(path, member);
       // A scan that leaves a full group hasn't seen its later members, so this backlog stands for them too.
       const hidesOthers = isFull && nextMember !== null;
-      const scans = (this.byQueue.get(queue)?.scans ?? 0) + 1;
+      const scans = (earlierScans.get(group) ?? 0) + 1;
       if (hasMore) this.byQueue.set(queue, { path, queue, group, member, isFull: hidesOthers, seenAt, scans });
       else this.byQueue.delete(queue);
     }
@@ -63,5 +64,13 @@ export class Backlogs {
     for (const { path: itsPath, member, queue } of this.byQueue.values()) {
       if (itsPath === path && !visited.has(member)) this.byQueue.delete(queue);
     }
+  }
+
+  private scansByHandler(path: ScanPath): Map<string, number> {
+    const counts = new Map<string, number>();
+    for (const { path: itsPath, group, scans } of this.current()) {
+      if (itsPath === path) counts.set(group, Math.max(scans, counts.get(group) ?? 0));
+    }
+    return counts;
   }
 }
