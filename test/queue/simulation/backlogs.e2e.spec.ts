@@ -34,13 +34,21 @@ const firstStarts = ({ starts }: Report): Start[] => [
 
 it.each<[string, Partial<LanePlan>]>([
   ['jobs of 10 ms', {}],
-  ...longOnly<[string, Partial<LanePlan>]>(['jobs of 50 ms', { takesMs: 50 }], ['jobs of six tenants', { tenants: 6 }]),
+  ...longOnly<[string, Partial<LanePlan>]>(['jobs of 50 ms', { takesMs: 50 }]),
+  ['jobs of six tenants', { tenants: 6 }],
   ['jobs with 100 ordering keys', { takesMs: 50, keys: 100 }],
 ])('%s keep the slots busy for over 95 percent of the time', async (_, options) => {
   const lane = backlog(400, options);
   const report = await playWith([lane]);
 
   expect(rateOf(report.starts)).toBeGreaterThan((0.95 * 20 * 1_000) / lane.takesMs);
+  expect(countStatements(report, /give_back/)).toBe(0);
+});
+
+it('keys that follow each other in their slots make room for the first claims that wait', async () => {
+  const report = await playWith([backlog(400, { takesMs: 50, keys: 100 })], { latencyMs: 1.2 });
+
+  expect(countStatements(report, /_ahead/)).toBeGreaterThan(0);
   expect(countStatements(report, /give_back/)).toBe(0);
 });
 

@@ -80,7 +80,7 @@ export class AttemptRunner {
   /** Sends one delivery, and resolves when its outcome is written, lost or given up. */
   async deliverByHand(channel: Channel, claim: Claim): Promise<DeliveredByHand> {
     this.sending.begin();
-    const [first, ...others] = await this.run(this.createCall(channel, claim), 'report').finally(() =>
+    const [first, ...others] = await this.run(this.createCall(channel, claim), () => 'report').finally(() =>
       this.sending.end(),
     );
     await this.parts.seats.waitAfterRefusal(claim);
@@ -131,9 +131,9 @@ export class AttemptRunner {
       const chainEndsAt = mayChain(channel, first) ? performance.now() + maxChainMs : 0;
       let call = this.createCall(channel, first, slot, onProlonged);
       for (;;) {
-        const keepsSlot = performance.now() < chainEndsAt && !this.stopping && !otherKeysWait();
-        const afterwards = keepsSlot ? 'chain' : 'refill';
-        const [finished] = await this.run(call, afterwards);
+        const mayKeepSlot = performance.now() < chainEndsAt && !this.stopping;
+        // Keys that begin to wait during the call would expire if this one took another turn.
+        const [finished] = await this.run(call, () => (mayKeepSlot && !otherKeysWait() ? 'chain' : 'refill'));
         const next = finished?.next;
         if (!next) return;
         if (this.stopping) return await this.finisher.giveBack(next);
@@ -153,7 +153,7 @@ export class AttemptRunner {
   }
 
   /** Admits, performs and finishes a call, whether it has one delivery or many. Never rejects. */
-  private async run(call: Call, afterwards: AfterCall): Promise<FinishedDelivery[]> {
+  private async run(call: Call, decideAfterwards: () => AfterCall): Promise<FinishedDelivery[]> {
     const refusal = await this.admission.admit(call);
     const waitlistMoved = refusal ? undefined : this.turns.moveUpBehind(call);
     const result = refusal ?? (await this.performer.perform(call));
@@ -161,6 +161,7 @@ export class AttemptRunner {
     this.admission.release(call, result);
     const returning = returningOf(result);
     if (call.lease.isLost) await this.parts.cancels.endLeases(call.claims, returning);
+    const afterwards = decideAfterwards();
     const finished = await this.finisher.finish(call, result, afterwards);
     if (returning && afterwards !== 'report') await keepSlotWhileSending(call, returning);
     return finished;
