@@ -62,7 +62,8 @@ describe(`behind ${size} ordinary jobs`, () => {
     /** Of the claim that follows the end of one run. */
     async function pagesOf(event: typeof asked, options: Options & { name: string }): Promise<number> {
       const runs = steps();
-      const handler = handlerOf(event, { concurrency: 1, ...options }, runs.run);
+      // With `maxAttempts`, nothing is claimed ahead, so each run has its own claim.
+      const handler = handlerOf(event, { concurrency: 1, maxAttempts: 3, ...options }, runs.run);
       const app = await start('worker', [handler], { pollInterval: '1h', wakeUps: true, listen: false });
       const pages: number[] = [];
       const claims: number[] = [];

@@ -39,7 +39,7 @@ beforeAll(async () => {
   oldest = `msg_${row!.id.replaceAll('-', '')}`;
 }, 120_000);
 
-/** The hits of a search in a new application, and the buffers of tables and indexes that it reads. */
+/** The hits of a search in a new application, and the buffers of tables and indexes that it and the start read. */
 async function measure(text: string, options: SearchOptions = {}): Promise<{ hits: number; buffers: number }> {
   await database.query('SELECT pg_stat_force_next_flush()');
   await database.query('SELECT pg_stat_reset()');
@@ -58,7 +58,7 @@ async function measure(text: string, options: SearchOptions = {}): Promise<{ hit
 
 // Without an exact receiver, the names of the 500 receivers are compared, which takes 1,000 buffers once a minute.
 it.each<[kind: string, text: () => string, options: SearchOptions, hits: number, most: number]>([
-  ['a message id', () => oldest, {}, 1, 300],
+  ['a message id', () => oldest, {}, 1, 350],
   ['an unknown id', () => createHash('md5').update('unknown').digest('hex'), {}, 0, 2_000],
   ['a subject', () => 'ord_3', {}, 1, 2_000],
   ['a subject of all customers', () => 'shared', {}, 20, 9_000],

@@ -24,7 +24,8 @@ async function buffersOfResend(own: number, ofOthers: number): Promise<number> {
   await database.query('ALTER TABLE deliveries.deliveries SET (autovacuum_enabled = false)');
   await database.query(
     `INSERT INTO deliveries.deliveries (id, event_id, channel, destination, lane, tenant, payload, status, attempts, last_error, due_at, created_at, settled_at)
-     SELECT md5(n::text)::uuid, md5(n::text)::uuid, 'webhooks', 'endpoint ' || lane, lane, tenant, '{}', 'failed', 10, '500', now(), now(), now()
+     SELECT md5(n::text)::uuid, md5(n::text)::uuid, 'webhooks', 'endpoint ' || lane, lane, tenant,
+            jsonb_build_object('message', md5(n::text)::uuid), 'failed', 10, '500', now(), now(), now()
        FROM generate_series(1, $3::integer + $4::integer) n
       CROSS JOIN LATERAL (SELECT CASE WHEN n <= $3 THEN $1 ELSE 'lane-' || n % 100 END AS lane,
                                  CASE WHEN n <= $3 THEN $2 ELSE 'other-' || n % 100 END AS tenant) whose
