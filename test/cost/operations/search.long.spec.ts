@@ -39,7 +39,18 @@ beforeAll(async () => {
   oldest = `msg_${row!.id.replaceAll('-', '')}`;
 }, 120_000);
 
-/** The hits of a search in a new application, and the buffers of tables and indexes that it and the start read. */
+/** Small tables of which a start reads about 120 buffers, depending on how far its background work gets. */
+const tablesOfStart = [
+  'delivery_applications',
+  'delivery_environment',
+  'delivery_handlers',
+  'delivery_processes',
+  'delivery_retentions',
+  'event_schedules',
+  'schema_migrations',
+];
+
+/** The hits of a search in a new application, and the buffers of tables and indexes that it reads. */
 async function measure(text: string, options: SearchOptions = {}): Promise<{ hits: number; buffers: number }> {
   await database.query('SELECT pg_stat_force_next_flush()');
   await database.query('SELECT pg_stat_reset()');
@@ -51,27 +62,29 @@ async function measure(text: string, options: SearchOptions = {}): Promise<{ hit
   const connected = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'`;
   await until('all connections have ended', async () => (await database.query(connected)).length === 1);
   const [row] = await database.query<{ buffers: number }>(
-    'SELECT sum(heap_blks_hit + heap_blks_read + idx_blks_hit + idx_blks_read)::integer AS buffers FROM pg_statio_user_tables',
+    `SELECT sum(heap_blks_hit + heap_blks_read + idx_blks_hit + idx_blks_read)::integer AS buffers
+       FROM pg_statio_user_tables WHERE relname <> ALL ($1)`,
+    [tablesOfStart],
   );
   return { hits: hits.length, buffers: row!.buffers };
 }
 
 // Without an exact receiver, the names of the 500 receivers are compared, which takes 1,000 buffers once a minute.
 it.each<[kind: string, text: () => string, options: SearchOptions, hits: number, most: number]>([
-  ['a message id', () => oldest, {}, 1, 350],
-  ['an unknown id', () => createHash('md5').update('unknown').digest('hex'), {}, 0, 2_000],
-  ['a subject', () => 'ord_3', {}, 1, 2_000],
+  ['a message id', () => oldest, {}, 1, 200],
+  ['an unknown id', () => createHash('md5').update('unknown').digest('hex'), {}, 0, 1_900],
+  ['a subject', () => 'ord_3', {}, 1, 1_900],
   ['a subject of all customers', () => 'shared', {}, 20, 9_000],
-  ['a subject of one customer', () => 'shared', { customer: 'cust-0' }, 20, 800],
-  ['a key', () => 'key-3', {}, 1, 2_000],
-  ['a rare event type', () => 'rare', {}, 1, 2_000],
-  ['a common event type', () => 'type.3', {}, 20, 2_000],
-  ['an event type of a small customer', () => 'type.3', { customer: 'cust-7' }, 14, 800],
-  ['a rare event type of a large customer', () => 'rare', { customer: 'cust-0' }, 1, 800],
-  ['a large customer', () => 'cust-0', {}, 21, 800],
-  ['a small customer with similar names', () => 'cust-1', {}, 26, 800],
-  ['the name of a receiver', () => 'cust-7: ERP', {}, 1, 500],
-  ['an unknown text, also in recipients', () => 'nothing', { recipients: true }, 0, 2_500],
+  ['a subject of one customer', () => 'shared', { customer: 'cust-0' }, 20, 700],
+  ['a key', () => 'key-3', {}, 1, 1_900],
+  ['a rare event type', () => 'rare', {}, 1, 1_900],
+  ['a common event type', () => 'type.3', {}, 20, 1_900],
+  ['an event type of a small customer', () => 'type.3', { customer: 'cust-7' }, 14, 700],
+  ['a rare event type of a large customer', () => 'rare', { customer: 'cust-0' }, 1, 700],
+  ['a large customer', () => 'cust-0', {}, 21, 700],
+  ['a small customer with similar names', () => 'cust-1', {}, 26, 700],
+  ['the name of a receiver', () => 'cust-7: ERP', {}, 1, 400],
+  ['an unknown text, also in recipients', () => 'nothing', { recipients: true }, 0, 2_400],
 ])('a search for %s reads few buffers among 100,000 messages', async (_, text, options, hits, most) => {
   const found = await measure(text(), options);
   expect(found.hits).toBe(hits);
