@@ -177,7 +177,7 @@ describe('nest build --webpack', () => {
   });
 });
 
-test('runs from a minified esbuild bundle', async () => {
+test('runs from a minified esbuild bundle that keeps names', async () => {
   const leavesOutMissingOfNest: Plugin = {
     name: 'optional packages of NestJS',
     setup(bundler) {
@@ -197,6 +197,7 @@ test('runs from a minified esbuild bundle', async () => {
     outfile,
     bundle: true,
     minify: true,
+    keepNames: true,
     platform: 'node',
     plugins: [leavesOutMissingOfNest],
   });
