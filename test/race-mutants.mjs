@@ -60,7 +60,7 @@ export const mutants = [
     rule: 'A claim that takes over an expired lease counts a crash',
     file: 'libs/queue/src/workers/claim/claim.sql.ts',
     test: 'test/queue/races/expired-leases.slow.spec.ts',
-    changes: [['crashes = d.crashes + CASE WHEN due.claim_token IS NULL THEN 0 ELSE 1 END', 'crashes = d.crashes']],
+    changes: [['crashes = d.crashes + (due.claim_token IS NOT NULL', 'crashes = d.crashes + (false']],
   },
   {
     rule: 'A claim is given back only while its token holds the delivery',

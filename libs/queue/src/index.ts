@@ -4,6 +4,7 @@ import { keepNames } from '../../options/src';
 // Deliveries, their outcomes, and how they are stored
 export { type BuiltInEvent, builtInEventKey, type BuiltInEventSource } from './core/delivery/built-in-event';
 export { runningSince } from './core/delivery/claim-token';
+export { isCrashCounted, minCrashesToSendAlone } from './core/delivery/crashes';
 export {
   type Attempt,
   type AttemptOutcome,
@@ -382,7 +383,6 @@ export { maxBriefHoldMs } from './workers/attempt/claim-returns';
 export { awaitsRandomBackoff } from './workers/catch-up/earliest-retry.sql';
 export { CatchUps } from './workers/catch-up/catch-ups';
 export type { EndedOutage } from './workers/catch-up/outage-catch-up';
-export { minCrashesToSendAlone } from './workers/limits/solo-gate';
 export { copyObstacles } from './workers/claim/copy-check';
 export { awaitsItsTime, dueLatestOnlySql, readyInKey } from './workers/claim/ready.sql';
 export { retryAfterHeaderMs, retryAfterMs } from './workers/settle/retry-after';

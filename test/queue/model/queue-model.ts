@@ -146,7 +146,8 @@ export class QueueModel {
     this.tokens.add(token);
     if (delivery.token !== null) {
       delivery.rows.push(`${delivery.attempts} crashed crashed`);
-      delivery.crashes += 1;
+      // Further crashes count only for attempts that a worker has marked as running alone.
+      if (delivery.crashes < 3) delivery.crashes += 1;
     }
     delivery.attempts += 1;
     delivery.due = false;

@@ -219,7 +219,8 @@ describe('a head whose worker has disappeared', () => {
     const to = receiver();
     const recorder = await start(to, { run: [] });
     const [head] = await commit(recorder, to, 'a', ...parcels(3));
-    await database.query('UPDATE deliveries.deliveries SET crashes = 5 WHERE id = $1', [head]);
+    // The attempt that vanishes has begun alone.
+    await database.query('UPDATE deliveries.deliveries SET crashes = 5, run_attempt = 1 WHERE id = $1', [head]);
     await vanish(head!);
     const app = await start(to);
     await until('it has failed', async () => (await rowOf(database, head!)).status === 'failed');

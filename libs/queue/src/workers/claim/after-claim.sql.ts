@@ -1,5 +1,5 @@
-// The statements about claims that a process has already made: they check, renew or give back a claim, or correct the
-// count of crashes. `../settle/settle.sql.ts` stores the outcomes.
+// The statements about claims that a process has already made: they check, renew, mark or give back a claim, or correct
+// the count of crashes. `../settle/settle.sql.ts` stores the outcomes.
 import { byId, stillPending } from '../../core/delivery/row';
 import { NamedSql } from '../../database/connections/named-sql';
 
@@ -22,6 +22,14 @@ UPDATE ${schema}.deliveries d SET lease_expires_at = clock_timestamp() + $leaseM
 RETURNING d.id`,
 );
 
+/** Stores that the attempt of a suspect has begun alone, as a run that has no times yet. */
+export const markAloneSql = new NamedSql(
+  ['id', 'token'],
+  (schema) => `
+UPDATE ${schema}.deliveries d SET run_attempt = d.attempts, run_started_at = NULL, run_ms = NULL, run_process = NULL
+ WHERE ${byId('d', '$id::uuid')} AND d.claim_token = $token::uuid`,
+);
+
 /**
  * Gives claims back as if they had not been made: one attempt fewer, and due again. Like every write after a claim, it
  * checks the token. Like every statement that locks several rows, it locks them in id order.
@@ -39,6 +47,7 @@ WITH given AS (
 )
 UPDATE ${schema}.deliveries d
    SET claim_token = NULL, lease_expires_at = NULL, attempts = d.attempts - 1,
+       run_attempt = nullif(d.run_attempt, d.attempts),
        planned_at = CASE WHEN d.planned_at > now() THEN d.planned_at END,
        due_at = timestamptz 'epoch' + locked.due_us * interval '1 us'${others}
   FROM locked

@@ -1,5 +1,6 @@
 import { byId } from '../../core/delivery/row';
 import { interruptedAttemptStart, leaseLength } from '../../core/delivery/claim-token';
+import { isCrashCounted } from '../../core/delivery/crashes';
 
 /*
  * The SQL that all claims share.
@@ -48,7 +49,7 @@ UPDATE ${schema}.deliveries d
        lease_expires_at = due.lease_end,
        parked = false,
        attempts = d.attempts + 1,
-       crashes = d.crashes + CASE WHEN due.claim_token IS NULL THEN 0 ELSE 1 END${otherAssignments}
+       crashes = d.crashes + (due.claim_token IS NOT NULL AND ${isCrashCounted})::integer${otherAssignments}
   FROM due
  WHERE ${found}
 RETURNING ${columns}`;

@@ -20,7 +20,7 @@ import {
   storedTenantOf,
 } from '../../core/delivery/row';
 import type { Probing } from '../../channels/pause/lane-holds';
-import { areValidSql, giveBackSql, postponeSql, renewSql, uncountCrashSql } from './after-claim.sql';
+import { areValidSql, giveBackSql, markAloneSql, postponeSql, renewSql, uncountCrashSql } from './after-claim.sql';
 import { renewBatchSql } from './batch.sql';
 import { CopyCheck } from './copy-check';
 import type { StoredLane } from './floor-ranges';
@@ -130,9 +130,9 @@ const defaultMaxLookups = 1_000;
 const moveBatchSize = 1_000;
 /** How many deliveries of a lane are unparked at a time after a hold, so that the next hold moves no more. */
 const maxUnparkedPerLane = 200;
-/** How often a write that returns claims or undoes a crash is tried in all, if PostgreSQL doesn't answer. */
+/** How often a write that marks or returns claims, or undoes a crash, is tried in all, if PostgreSQL doesn't answer. */
 const maxWriteTries = 20;
-/** How long to wait before a failed write that returns claims or undoes a crash is tried again. */
+/** How long to wait before such a write is tried again. */
 const writeRetryDelayMs = 3_000;
 
 /**
@@ -469,6 +469,13 @@ export class Claimer {
     }
     const renewed = await this.database.query('deliveries_renew', renewSql, { id: delivery.id, token, leaseMs });
     return renewed.length > 0;
+  }
+
+  /** Stores that a suspect now has its process to itself, so that a crash counts for it. */
+  markAlone({ delivery, token }: Claim): Promise<void> {
+    return this.writeWithRetries(() =>
+      this.database.query('deliveries_mark_alone', markAloneSql, { id: delivery.id, token }),
+    );
   }
 
   /** Checks several claims in one statement, and returns for each whether it is still valid. */

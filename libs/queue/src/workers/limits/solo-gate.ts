@@ -1,6 +1,3 @@
-/** A delivery whose workers have crashed at least this many times is sent alone, while no other send runs. */
-export const minCrashesToSendAlone = 3;
-
 /**
  * How long the solo gate closes at first for attempts that may outlast a suspect's wait. The time doubles after each
  * wait that times out.

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { secondMs, withTimeout } from '../../../../utils/src';
+import { minCrashesToSendAlone } from '../../core/delivery/crashes';
 import { type Claim, type ClaimPath, claimPaths } from '../../core/delivery/row';
 import type { DueWork } from '../../core/delivery/due-work';
 import { type Claimer, DueBound } from '../claim/claimer';
@@ -10,7 +11,7 @@ import { ClaimSchedule, longScanLookups } from './claim-schedule';
 import type { ClaimBackoff } from './claim-backoff';
 import { InFlightCount } from '../attempt/in-flight-count';
 import type { LaneScheduler } from './lane-scheduler';
-import { minCrashesToSendAlone, type SoloGate } from '../limits/solo-gate';
+import type { SoloGate } from '../limits/solo-gate';
 import { queueOf } from '../ahead/waiting-room';
 
 /**
@@ -365,6 +366,7 @@ export class ChannelWorker {
       const deliver = async (): Promise<void> => {
         // A crash would lose the outcomes of other deliveries that are not written yet.
         await withTimeout(secondMs, this.runner.whenOutcomesWritten());
+        await this.claimer.markAlone(claim);
         if (this.stopping) return this.giveBackLater(claim);
         resolve();
         return this.deliver(claim, true);

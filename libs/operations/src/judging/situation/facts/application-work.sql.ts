@@ -2,6 +2,7 @@ import { fromFailingKeys, isRefusedAddressSql, maxCountedDeliveries } from '../.
 import {
   inEachIndex,
   inTenantsOfHandler,
+  isCrashCounted,
   isInFlight,
   isReplacedTickSql,
   runningSince,
@@ -128,6 +129,7 @@ function queueFrontSql(schema: string, grouping: HandlerGrouping): string {
              d.crashes,
              d.lease_expires_at,
              d.claim_token IS NOT NULL AND d.lease_expires_at <= now() AS is_dropped,
+             ${isCrashCounted} AS is_counted,
              ${isInFlight} AS is_in_flight,
              ${runningSince} AS running_since
         FROM ${schema}.deliveries d
@@ -196,8 +198,8 @@ SELECT w.channel,
           min(due_at) FILTER (WHERE NOT is_in_flight) AS "queuedSince",
           count(*) FILTER (WHERE ${isOld} AND ${runsInTime}) >= w.old AS "areOldOnesRunning",
           (count(*) FILTER (WHERE is_in_flight AND last_error = 'no_answer'))::integer AS unanswered,
-          coalesce(max(crashes + is_dropped::integer) FILTER (WHERE is_dropped OR last.outcome = 'crashed'), 0)
-            AS crashes,
+          coalesce(max(crashes + (is_dropped AND is_counted)::integer)
+                     FILTER (WHERE is_dropped OR last.outcome = 'crashed'), 0) AS crashes,
           max(CASE WHEN is_dropped THEN lease_expires_at WHEN last.outcome = 'crashed' THEN last.ended_at END)
             AS "crashedAt",
           bool_or(is_dropped OR is_in_flight AND last.outcome = 'crashed') IS TRUE AS "isInterrupted",

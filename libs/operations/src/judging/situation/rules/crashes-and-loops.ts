@@ -48,12 +48,9 @@ function likeliestCulpritFirst(a: WaitingWork, b: WaitingWork): number {
   return b.crashes - a.crashes;
 }
 
-/**
- * Returns the work that causes the crashes, if one of the sorted suspects stands out. Another handler's crash can also
- * hit a delivery that waits to run alone, so the count alone proves nothing.
- */
+/** Returns the work that causes the crashes, if one of the sorted suspects stands out. */
 function findCulprit(suspects: readonly WaitingWork[]): WaitingWork | undefined {
-  // A delivery that ran alone has most likely caused its next crash itself.
+  // Only a delivery that ran alone gets more crashes than this, so it has most likely caused them itself.
   const [first, second] = suspects.filter(({ crashes }) => crashes >= minCrashesToSendAlone);
   if (!first || first.crashes === minCrashesToSendAlone) return undefined;
   const standsOut = !second || second.hasSurvived !== first.hasSurvived || second.crashes === minCrashesToSendAlone;
