@@ -99,7 +99,7 @@ describeInBrowser('npm start', () => {
       40_000,
     );
     expect(story).toMatch(/checkout\.session\.completed.*stripe.*checkout.*order_placed.*order\.placed/);
-    for (const name of ['Email', 'loyalty', 'invoice', 'recommendations', 'acme: Warehouse']) {
+    for (const name of ['order_email', 'loyalty', 'invoice', 'recommendations', 'acme: Warehouse']) {
       expect(story).toContain(name);
     }
 
