@@ -76,9 +76,9 @@ describeInBrowser('the docs site in a browser', () => {
     for (const path of [
       '',
       'guide/first-handler.html',
-      'webhooks/sending.html',
+      'webhooks/customers.html',
       'reference/options.html',
-      'reference/benchmarks.html',
+      'reference/versions-and-speed.html',
       'api/email.html',
     ]) {
       await page.goto(`http://localhost:${port}/${path}`);
