@@ -10,6 +10,7 @@ const startedHandlers = ['rush', 'order-export'];
 const resetSql = `
 DELETE FROM sessions WHERE account_id IN (SELECT id FROM accounts WHERE handle IN ${handles});
 DELETE FROM accounts WHERE handle IN ${handles};
+DELETE FROM deliveries.event_schedules;
 DELETE FROM deliveries.deliveries WHERE lane IN ('${startedHandlers.join("', '")}')`;
 
 /** Reads what forms can change. $1 the trial's start · $2 the handlers that forms start */
@@ -24,6 +25,7 @@ SELECT (SELECT jsonb_object_agg(a.handle, jsonb_build_object(
           FROM accounts a WHERE a.handle IN ${handles}) AS accounts,
        (SELECT coalesce(jsonb_object_agg(tenant, true), '{}') FROM shop_outages) AS outages,
        (SELECT jsonb_agg(lane ORDER BY lane) FROM deliveries.deliveries WHERE status = 'pending' AND lane = ANY($2)) AS jobs,
+       (SELECT coalesce(jsonb_object_agg(key, true), '{}') FROM deliveries.event_schedules) AS reports,
        (SELECT count(*) FROM orders WHERE placed_at > $1) AS orders`;
 
 /** Describes the shop and its accounts for `checkForms`. */
@@ -45,6 +47,8 @@ export async function shopSite(shop: RunningShop): Promise<Site> {
     settle: () => shop.settle(),
     // The dashboard and the portal have their own checks. The mailbox has the emails of earlier trials.
     includes: ({ pathname }) => !/^\/(admin|api|shop\/webhooks|shop\/mail$)/.test(pathname),
+    // The forms for the reports of all stores are alike.
+    isTried: ({ action }) => !/^\/shop\/reports\/(?!acme$)/.test(action.pathname),
     // The two tabs enter different addresses.
     isRightRefusal: ({ form }) => form.action.pathname === '/account/address',
     fill({ name }, { action }, tab) {
