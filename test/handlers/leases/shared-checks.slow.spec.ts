@@ -63,16 +63,19 @@ it('asks PostgreSQL again 50 ms after its last check, however many events have s
   expect(app.starts.count).toBe(5);
 });
 
-it('shares a check only if each handler of the event has one, and takes the age of the oldest', async () => {
+it.each([
+  ['ledger', refunded({}), order(1)],
+  ['crm', order(1), refunded({})],
+])('shares the checks of two handlers, and takes the age of the oldest: that of %s', async (name, older, newer) => {
   const { app, record, commit, end } = await startStopped([
     handlerOf([orderPaid, shipped] as never, { name: 'crm' }),
     handlerOf([refunded, shipped] as never, { name: 'ledger' }),
   ]);
-  expect(await commit(refunded({}))).toBe(true);
+  expect(await commit(older)).toBe(true);
   skippedMs = 40;
-  expect(await commit(order(1))).toBe(true);
+  expect(await commit(newer)).toBe(true);
   expect(await record(shipped({}))).toEqual({ isLeased: true, hasChecked: false });
-  await fixture.database.query(pauseSql.replace('crm', 'ledger'));
+  await fixture.database.query(pauseSql.replace('crm', name));
   skippedMs = 100;
   const startsBefore = app.starts.count;
   await end();
