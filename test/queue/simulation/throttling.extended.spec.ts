@@ -142,6 +142,8 @@ it.each<Case>([
   { row: 'a quota', kind: 'relay', processes: 1, seed: 1 },
   { row: 'a full mailbox', kind: 'relay', processes: 3, seed: 1 },
   { row: 'a bucket beside a full mailbox', kind: 'relay', processes: 1, seed: 1 },
+  // The endpoint has accepted nothing yet, so only the end of its hold gets past the messages that it refuses.
+  { row: 'a bucket beside a full mailbox', kind: 'endpoint', processes: 1, seed: 3 },
   ...longOnly<Case>(
     { row: 'a window of two seconds', kind: 'endpoint', processes: 1, seed: 2 },
     { row: '20 % at random', kind: 'relay', processes: 1, seed: 1 },

@@ -20,8 +20,9 @@ import { queueOf } from '../ahead/waiting-room';
  */
 const maxBackoffMs = 3_000;
 /**
- * How long a scan waits for the running calls if the latest call has asked for a retry. A worker that filled its slots
- * at once would outrun the hold of a receiver that still refuses.
+ * How long a busy worker's scan waits if the latest call has asked for a retry. Refilling each slot at once would
+ * outrun the hold of a receiver that still refuses. The first half of the slots is filled without a wait: if each
+ * refusal renewed the hold in time, the deliveries behind some that are always refused would never get a turn.
  */
 const restAfterRetryMs = 10;
 /** Resolves in the next turn of the event loop. */
@@ -244,7 +245,8 @@ export class ChannelWorker {
   /** Lets the sends that end in this turn of the event loop share a scan, and gives a refusal time to become a hold. */
   private async waitBeforeScan(): Promise<void> {
     await nextEventLoopTurn();
-    if (this.lanes.isRefused && this.slots.size > 0) await sleep(restAfterRetryMs);
+    const isBusy = this.slots.size > this.channel.concurrency / 2;
+    if (this.lanes.isRefused && isBusy) await sleep(restAfterRetryMs);
   }
 
   /** Claims for the free slots: by id what was just recorded, and then on each path that needs a scan. */
