@@ -376,7 +376,7 @@ export const mutants = [
   {
     rule: 'A recorded lease respects a hold by its own process',
     file: 'libs/queue/src/recording/lease/lease-starter.ts',
-    test: 'test/handlers/leases/limits.slow.spec.ts',
+    test: 'test/handlers/leases/shared-checks.slow.spec.ts',
     changes: [[' && !this.holds.hasHeldHandler(lane, leased.checkedAt)', '']],
   },
   {

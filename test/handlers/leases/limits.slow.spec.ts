@@ -1,5 +1,5 @@
 // What limits a claim also limits a delivery that is recorded with its lease.
-import { deliveryEvent, retry } from 'nest-deliveries';
+import { deliveryEvent } from 'nest-deliveries';
 import { DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { isUncheckedCopy } from '../../../libs/queue/src/database/connections/copies.sql';
 import { RecordedLeases } from '../../../libs/queue/src/recording/lease/recorded-leases';
@@ -83,19 +83,6 @@ it.each(['before', 'while'])(
     expect(await rows()).toEqual([ranOnce]);
   },
 );
-
-it('does not start a handler that has asked for a delay since the record', async () => {
-  const answer = gate();
-  const app = await start([handler({}, () => answer.passed.then(() => retry('busy', { retryAfter: '3600' })))]);
-  const tx = await app.begin();
-  await app.recorder.emit(order(1));
-  await until('it runs', () => ran.length === 1);
-  expect(await app.record(tx, order(2))).toBe(true);
-  answer.open();
-  await tx.query('COMMIT');
-  await app.decided();
-  expect(ran).toEqual(['1']);
-});
 
 it('does not start what was cancelled before its lease was confirmed', async () => {
   const app = await start();

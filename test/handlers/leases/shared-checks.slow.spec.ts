@@ -1,10 +1,11 @@
 // Events share a recent check of pauses, without weakening what it guarantees.
 import { deliveryEvent, type DeliveryEvent, retry } from 'nest-deliveries';
+import { LeaseStarter } from '../../../libs/queue/src/recording/lease/lease-starter';
 import { RecordedLeases } from '../../../libs/queue/src/recording/lease/recorded-leases';
 import { lastRelease } from '../../support/releases/checkout';
 import { useRelease } from '../../support/releases/release-process';
 import { isLongRun, longOnly } from '../../support/long-run';
-import { until } from '../../support/until';
+import { gate, until } from '../../support/until';
 import { handlerOf, orderPaid } from '../../support/handlers/handlers';
 import { order, ranOnce, untouched, useLeases } from './fixture';
 
@@ -129,6 +130,25 @@ it('does not share a check from before a hold by its own process', async () => {
   await commit(order(1));
   await until('it is held', async () => (await fixture.database.query('SELECT FROM deliveries.delivery_lanes')).length);
   expect(await record(order(2))).toEqual({ isLeased: false, hasChecked: true });
+});
+
+it('does not start a handler that has asked for a delay since its check, although that is still valid', async () => {
+  const answer = gate();
+  const busy = handler({}, () => answer.passed.then(() => retry('busy', { retryAfter: '3600' })));
+  const { app, record, commit, end } = await startStopped([busy]);
+  await commit(order(1));
+  await until('it runs', () => ran.length === 1);
+  expect(await record(order(2))).toMatchObject({ isLeased: true });
+  answer.open();
+  await until('it is held', async () => (await fixture.database.query('SELECT FROM deliveries.delivery_lanes')).length);
+  // The delivery waits for a start until the clock moves on.
+  const startAll = jest.spyOn(LeaseStarter.prototype as never, 'startAll');
+  fixture.onCleanup(() => startAll.mockRestore());
+  const ended = end();
+  await until('its start was tried', () => startAll.mock.calls.length > 0);
+  skippedMs = 100;
+  await ended;
+  expect(app.starts.count).toBe(1);
 });
 
 it.each([
