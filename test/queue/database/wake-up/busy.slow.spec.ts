@@ -54,6 +54,8 @@ describe.each(['the same', 'another'])('beyond half of the slots, events of %s p
     const crm = held('crm', orderPaid, options);
     const providers = [crm, ...others].map(({ provider }) => provider);
     const worker = await startWorker('worker', providers);
+    // In a worker's first two seconds, a handler whose runs pass a second is held to its share until the next poll.
+    for (const { lanes } of workersOf(worker)) Object.assign(lanes['shares'], { createdAt: -Infinity });
     const { recorder } = process === 'another' ? await startWebServer(providers) : worker;
     for (const { open } of [crm, ...others]) fixture.onCleanup(open);
     await warmUp(worker, crm);
