@@ -2,6 +2,7 @@
 import { lastRelease } from '../../support/releases/checkout';
 import { useOutages } from './outages/judge';
 import { type ManyReceivers, manyReceivers, recoveriesMs } from './outages/many-receivers';
+import type { OutagePlan } from './outages/plan';
 import { badPayloads, brokenTenant, waitingJobs, waitingTenants } from './outages/programs';
 
 const today = useOutages();
@@ -28,6 +29,19 @@ describe.each([true, false])('with ordering keys: %s', (hasKeys) => {
 
 /** Any change to the statements moves which jobs get an early attempt, and so the count by up to 0.7 percent. */
 const maxNoise = 1.01;
+/** Such a change also moves the one or two jobs that give up, so that a single seed can favour either version. */
+const seeds = [1, 2, 3, 4, 5];
+
+/** Plays a plan with each seed, and adds up the attempts and the jobs that gave up. */
+async function sumOverSeeds(play: typeof today, plan: OutagePlan) {
+  const sum = { attempts: 0, lost: 0 };
+  for (const seed of seeds) {
+    const { calls, lost } = await play(plan, seed);
+    sum.attempts += calls.length;
+    sum.lost += lost.length;
+  }
+  return sum;
+}
 
 it.each([
   ['bad payloads beside successes', badPayloads(24)],
@@ -35,11 +49,10 @@ it.each([
   ['waiting jobs', waitingJobs([{ atMs: 0, count: 200 }])],
   ['the waiting jobs of tenants', waitingTenants],
 ])('%s get no more attempts than on the last release', async (_, plan) => {
-  const reports = await Promise.all([today(plan), released(plan)]);
+  const [now, before] = await Promise.all([sumOverSeeds(today, plan), sumOverSeeds(released, plan)]);
 
-  const [now, before] = reports.map(({ calls, lost }) => ({ attempts: calls.length, lost: lost.length }));
   print({ now, before });
-  expect(now!.lost).toBeLessThanOrEqual(before!.lost);
+  expect(now.lost).toBeLessThanOrEqual(before.lost);
   // A job that has given up would have needed at least one more attempt.
-  expect(now!.attempts + now!.lost).toBeLessThan(maxNoise * (before!.attempts + before!.lost));
+  expect(now.attempts + now.lost).toBeLessThan(maxNoise * (before.attempts + before.lost));
 });
