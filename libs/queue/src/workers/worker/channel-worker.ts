@@ -21,10 +21,15 @@ import { queueOf } from '../ahead/waiting-room';
 const maxBackoffMs = 3_000;
 /**
  * How long a busy worker's scan waits if the latest call has asked for a retry. Refilling each slot at once would
- * outrun the hold of a receiver that still refuses. The first half of the slots is filled without a wait: if each
- * refusal renewed the hold in time, the deliveries behind some that are always refused would never get a turn.
+ * outrun the hold of a receiver that still refuses.
  */
 const restAfterRetryMs = 10;
+/**
+ * The share of the slots that is filled without that wait. If each refusal renewed the hold in time, the deliveries
+ * behind some that are always refused would never get a turn. The share is smaller after a retry was refused, because
+ * deliveries go out in the order of their due times, so the older ones have had a turn by then.
+ */
+const slotShareWithoutRest = { afterFirstAttempt: 1 / 2, afterRetry: 1 / 4 } as const;
 /** Resolves in the next turn of the event loop. */
 const nextEventLoopTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
@@ -245,8 +250,10 @@ export class ChannelWorker {
   /** Lets the sends that end in this turn of the event loop share a scan, and gives a refusal time to become a hold. */
   private async waitBeforeScan(): Promise<void> {
     await nextEventLoopTurn();
-    const isBusy = this.slots.size > this.channel.concurrency / 2;
-    if (this.lanes.isRefused && isBusy) await sleep(restAfterRetryMs);
+    const { refusedAttempt } = this.lanes;
+    if (refusedAttempt === undefined) return;
+    const share = refusedAttempt === 1 ? slotShareWithoutRest.afterFirstAttempt : slotShareWithoutRest.afterRetry;
+    if (this.slots.size > share * this.channel.concurrency) await sleep(restAfterRetryMs);
   }
 
   /** Claims for the free slots: by id what was just recorded, and then on each path that needs a scan. */
@@ -400,7 +407,7 @@ export class ChannelWorker {
         sent: (took, others, outcome) => {
           this.lanes.recordSendDuration(claim, took, others);
           this.lanes.ahead.recordOutcome(outcome);
-          this.lanes.isRefused = outcome.type === 'retry';
+          this.lanes.refusedAttempt = outcome.type === 'retry' ? claim.attempt : undefined;
         },
         restLane: (durationMs) => this.lanes.rest(claim, durationMs),
         keptPlace: (returned) => this.lanes.rewindCursorTo(returned),

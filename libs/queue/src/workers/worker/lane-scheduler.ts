@@ -124,8 +124,8 @@ export class LaneScheduler {
   private nextWakeAt = 0;
   /** Resolves when the last queued claim has ended. Claims chain onto it, so it works as a mutex. */
   private lastClaim: Promise<unknown> = Promise.resolve();
-  /** Whether the channel's latest call has asked for a retry. */
-  isRefused = false;
+  /** The number of the channel's latest attempt, if it has asked for a retry. */
+  refusedAttempt: number | undefined;
   /** Called when a claim has freed its slot, before the worker claims for it. */
   onFree: (() => void) | undefined;
   /** Called when deliveries on these paths have gained capacity, although no send has ended. */
