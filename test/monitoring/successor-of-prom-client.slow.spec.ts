@@ -2,6 +2,7 @@ import * as successor from '@prometheus-io/client';
 import { DeliveriesMetrics, type DeliveriesOptions } from 'nest-deliveries';
 import { handlerOf, orderPaid, useHandlers } from '../support/handlers/handlers';
 import { record } from '../support/fixture';
+import { until } from '../support/until';
 
 const fixture = useHandlers();
 const succeededOnce = 'deliveries_attempts_total{channel="handlers",outcome="succeeded"} 1';
@@ -22,6 +23,12 @@ async function handleOneEvent(metrics?: DeliveriesOptions['metrics']): Promise<D
   return app.module.get(DeliveriesMetrics);
 }
 
+/** Reads the lines of a registry. An attempt is counted only after its outcome shows in the table. */
+async function linesAfterSuccess(registry: successor.Registry): Promise<string[]> {
+  await until('a success is counted', async () => /outcome="succeeded"} [1-9]/.test(await registry.metrics()));
+  return (await registry.metrics()).split('\n');
+}
+
 afterEach(() => {
   jest.dontMock('prom-client').dontMock('@prometheus-io/client');
   successor.register.clear();
@@ -33,13 +40,13 @@ it.each([
 ])('without prom-client, its global registry gets the metrics of the option %j', async (metrics, prefix) => {
   uninstallPromClient();
   await handleOneEvent(metrics);
-  expect((await successor.register.metrics()).split('\n')).toContain(prefix + succeededOnce);
+  expect(await linesAfterSuccess(successor.register)).toContain(prefix + succeededOnce);
 });
 
 it('a registry of it can be passed', async () => {
   const registry = new successor.Registry();
   await handleOneEvent({ registry });
-  expect((await registry.metrics()).split('\n')).toContain(succeededOnce);
+  expect(await linesAfterSuccess(registry)).toContain(succeededOnce);
 });
 
 it('beside prom-client, the metrics stay in the registry of prom-client', async () => {
